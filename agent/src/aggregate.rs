@@ -15,10 +15,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use rialto_control::state::check_reported_service;
-use rialto_types::resource::cluster::GatewayAddress;
 use rialto_types::id::{ClusterName, InstanceId, ServiceName};
 use rialto_types::local::{EndpointHealth, LocalEndpoint, LocalTable};
 use rialto_types::report::{ClusterReport, HealthSummary, ReportedService};
+use rialto_types::resource::cluster::GatewayAddress;
 use rialto_types::snapshot::HeadlessEndpoint;
 use rialto_types::usage::EndpointUsage;
 

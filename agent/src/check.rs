@@ -15,9 +15,9 @@ use rialto_types::usage::EndpointUsage;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{AbortHandle, JoinSet};
 
-use crate::limits;
 use crate::aggregate::CheckTarget;
 use crate::events::sleep_until;
+use crate::limits;
 use crate::provider::HealthCheckSpec;
 
 mod grpc;

@@ -12,12 +12,12 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use rialto_types::resource::cluster::GatewayAddress;
 use rialto_types::error::{Code, Problem};
 use rialto_types::finding::Finding;
 use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, GatewayName, InstanceId, Role, TrustDomain};
 use rialto_types::local::LocalTable;
+use rialto_types::resource::cluster::GatewayAddress;
 use rialto_wire::enroll::LocalComponent;
 use rialto_wire::grpc::control_client::ControlClient;
 use rialto_wire::grpc::local_join_server::{LocalJoin, LocalJoinServer};
@@ -38,10 +38,10 @@ use tonic::service::Routes;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status, Streaming};
 
-use crate::limits;
 use crate::edge::{ConnectedEdges, EdgeTables};
 use crate::gateways::Advertised;
 use crate::kubernetes::review::TokenReviewer;
+use crate::limits;
 use crate::metrics::Metrics;
 
 mod edge;

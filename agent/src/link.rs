@@ -35,10 +35,10 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 
-use crate::limits;
 use crate::aggregate::VersionedReport;
 use crate::external::ExternalSpecs;
 use crate::feed::ComponentFindings;
+use crate::limits;
 use crate::refused_exports::RefusedExports;
 
 pub mod statement_uplink;

@@ -6,10 +6,10 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use rialto_types::resource::cluster::{JoinTokenIssued, JoinTokenRequest};
+use rialto_rest::client::{RestClient, RestEndpoint, WriteOptions};
 use rialto_types::id::ClusterName;
 use rialto_types::object::Document;
-use rialto_rest::client::{RestClient, RestEndpoint, WriteOptions};
+use rialto_types::resource::cluster::{JoinTokenIssued, JoinTokenRequest};
 use serde_json::{Value, json};
 
 use super::plan::Plan;

@@ -7,10 +7,10 @@ use anyhow::Context as _;
 use bytes::Bytes;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
-use rialto_types::resource::cluster::{bridge_trust_domain, trust_domain};
 use rialto_types::id::{ClusterName, Role, SpiffeId};
 use rialto_types::limits;
 use rialto_types::report::HealthSummary;
+use rialto_types::resource::cluster::{bridge_trust_domain, trust_domain};
 use rialto_types::traffic::{
     Histogram, LinkReport, TrafficCounts, TrafficKey, TrafficRecord, TrafficReport,
 };

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
+use rialto_rest::client::{RestClient, RestEndpoint, WriteOptions};
 use rialto_types::api::MemberRole;
 use rialto_types::object::Document;
-use rialto_rest::client::{RestClient, RestEndpoint, WriteOptions};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;

@@ -18,8 +18,8 @@ use rialto_types::id::{SpiffeId, Timestamp, TrustDomain};
 use rialto_wire::identity::{Issuer, KeyRequest, Svid, issuer, key, svid};
 
 pub use key_ring::KeyRing;
-pub use seal::SealKey;
 pub use rialto_rest::secret::TokenSecret;
+pub use seal::SealKey;
 
 /// A failed certificate authority operation.
 #[derive(Debug, thiserror::Error)]

@@ -6,15 +6,15 @@
 
 use anyhow::{Context as _, ensure};
 use futures::future::join_all;
-use rialto_types::resource::cluster::{ContactState, JoinRole, JoinTokenRequest, Platform};
-use rialto_types::id::InstanceId;
 use rialto_rest::client::{RestClient, RestEndpoint, WriteOptions, tls_config};
+use rialto_rest::secret::TokenSecret;
+use rialto_types::id::InstanceId;
+use rialto_types::resource::cluster::{ContactState, JoinRole, JoinTokenRequest, Platform};
 use rialto_wire::enroll::{self, Enrolled};
 use rialto_wire::grpc::MemberSecrets;
 use rialto_wire::identity::{TrustBundle, proof, token};
 use rialto_wire::web::ExternalServer;
 use tokio::time::{sleep, timeout};
-use rialto_rest::secret::TokenSecret;
 
 use crate::config::{Config, GroupPeer, PeerGroup};
 use crate::limits;

@@ -4,8 +4,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use rialto_control::state::trust::{Member, SealedCa};
-use rialto_types::resource::cluster::bridge_trust_domain;
 use rialto_types::id::{Role, SpiffeId};
+use rialto_types::resource::cluster::bridge_trust_domain;
 use rialto_wire::enroll::{Enrolled, IdentityDir, PeerAddresses};
 use rialto_wire::identity::{TrustBundle, file, now};
 use serde::{Deserialize, Serialize};

@@ -9,11 +9,11 @@ use rialto_control::liveness::{self, LivenessReport, MemberReport};
 use rialto_control::members::{MemberMonitor, awaited_repair, no_response_warning};
 use rialto_control::state::trust::Member;
 use rialto_types::api::MemberStatus;
-use rialto_types::resource::cluster::bridge_trust_domain;
+use rialto_types::api::upgrade::MemberFormat;
 use rialto_types::error::Problem;
 use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, Role, SpiffeId};
-use rialto_types::api::upgrade::MemberFormat;
+use rialto_types::resource::cluster::bridge_trust_domain;
 use rialto_wire::grpc::members_client::MembersClient;
 use rialto_wire::grpc::{
     AddSealKeyRequest, DismissRequest, ExplainAnswer, ExplainRelay, ObservedReply, ObservedRequest,
@@ -23,9 +23,9 @@ use rialto_wire::identity::{ExpectedPeer, Identity};
 use rialto_wire::transport;
 use tonic::transport::Channel;
 
-use crate::limits;
 use crate::authority::SealKey;
 use crate::blocking::run_blocking;
+use crate::limits;
 use crate::mutex::lock;
 use crate::raft::MemberId;
 use crate::store::Store;

@@ -10,15 +10,15 @@ use rialto_control::rbac::Permissions;
 use rialto_control::state::command::{Action, Command, Precondition};
 use rialto_control::upgrade;
 use rialto_insight::visibility::Visibility;
+use rialto_rest::server::ApiResult;
 use rialto_types::api::MemberRole;
+use rialto_types::api::upgrade::Upgrade;
 use rialto_types::error::{Code, Problem};
 use rialto_types::finding::Finding;
 use rialto_types::id::InstanceId;
 use rialto_types::object::{Key, Resource};
 use rialto_types::rbac::UserInfo;
-use rialto_types::api::upgrade::Upgrade;
 use rialto_wire::identity::now;
-use rialto_rest::server::ApiResult;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 

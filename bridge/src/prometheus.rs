@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use futures::future::try_join3;
 use rialto_control::traffic::{Point, RangeQueries};
+use rialto_rest::server::ApiResult;
 use rialto_types::error::{Chain, Code, Problem};
 use rialto_types::id::Namespace;
 use rialto_types::traffic::{TrafficHistory, TrafficHistoryQuery};
 use rialto_wire::identity::now;
-use rialto_rest::server::ApiResult;
 use rialto_wire::web::ExternalServer;
 use serde::Deserialize;
 

@@ -14,8 +14,8 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::future::join_all;
-use rialto_routing::admission::quota::{DemandReport, QuotaAllocator};
 use rialto_control::traffic::GatewayKey;
+use rialto_routing::admission::quota::{DemandReport, QuotaAllocator};
 use rialto_types::quota::QuotaShares;
 use rialto_wire::grpc::{GatewayDemands, GatewayShares, QuotaReply, QuotaRequest};
 use tokio::sync::watch;

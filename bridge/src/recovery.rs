@@ -12,12 +12,12 @@ use base64::engine::general_purpose::STANDARD;
 use rialto_control::state::command::{Action, Command, Restore};
 use rialto_control::state::trust::Member;
 use rialto_control::state::{State, codec};
+use rialto_rest::secret::TokenSecret;
 use rialto_types::api::backup::Backup;
-use rialto_types::resource::cluster::bridge_trust_domain;
 use rialto_types::id::{InstanceId, Revision, Timestamp};
+use rialto_types::resource::cluster::bridge_trust_domain;
 use rialto_wire::digest::{hex, sha256};
 use rialto_wire::identity::file;
-use rialto_rest::secret::TokenSecret;
 
 use crate::authority::{CertAuthority, KeyRing, SealKey};
 use crate::config::Config;

@@ -26,11 +26,11 @@ mod write;
 
 use std::sync::Arc;
 
+use rialto_rest::server::Backends;
 use rialto_types::api::check::CheckOutcome;
 use rialto_wire::grpc::control_server::ControlServer;
 use rialto_wire::grpc::join_server::JoinServer;
 use rialto_wire::grpc::members_server::MembersServer;
-use rialto_rest::server::Backends;
 use rialto_wire::transport::PeerIdentity;
 use tokio::sync::watch::Sender;
 use tokio::task::JoinSet;

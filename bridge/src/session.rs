@@ -21,13 +21,13 @@ use std::time::Instant;
 use async_trait::async_trait;
 use rialto_control::rbac::{self, Permissions};
 use rialto_control::state::command::Action;
+use rialto_rest::secret::TokenSecret;
+use rialto_rest::server::{NewSession, OidcApi, SessionApi};
+use rialto_types::api::session::{BrowserSession, SignIn, SignInCode};
 use rialto_types::error::{Code, Problem};
 use rialto_types::rbac::UserInfo;
-use rialto_types::api::session::{BrowserSession, SignIn, SignInCode};
 use rialto_wire::identity::now;
-use rialto_rest::server::{NewSession, OidcApi, SessionApi};
 use tokio::time::{MissedTickBehavior, interval};
-use rialto_rest::secret::TokenSecret;
 
 use crate::config::OidcConfig;
 use crate::limits;

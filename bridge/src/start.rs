@@ -7,15 +7,15 @@ use std::sync::Arc;
 use anyhow::{Context as _, bail, ensure};
 use rialto_control::state::command::{Action, Bootstrap, Command};
 use rialto_control::state::trust::{self, Member};
-use rialto_types::resource::cluster::{JoinRole, bridge_trust_domain};
+use rialto_rest::secret::TokenSecret;
 use rialto_types::format::Format;
 use rialto_types::id::{Revision, Timestamp};
+use rialto_types::resource::cluster::{JoinRole, bridge_trust_domain};
 use rialto_wire::digest::hex;
 use rialto_wire::enroll::{self, Enrolled};
 use rialto_wire::grpc::MemberSecrets;
 use rialto_wire::identity::{Identity, now, token};
 use rustix::io::Errno;
-use rialto_rest::secret::TokenSecret;
 
 use crate::authority::{CertAuthority, KeyRing, SealKey, random_bytes};
 use crate::config::Config;

@@ -9,10 +9,10 @@ use rialto_control::state::access::auth::AuthState;
 use rialto_control::state::command::CommandDecodeError;
 use rialto_control::state::{Action, ApplyResult, Command, State, Success, codec};
 use rialto_types::api::{ObjectChange, WriteResponse};
-use rialto_types::resource::cluster::JoinTokenSpec;
 use rialto_types::error::{Chain, Code, Problem};
 use rialto_types::format::Format;
 use rialto_types::id::Revision;
+use rialto_types::resource::cluster::JoinTokenSpec;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 

@@ -14,15 +14,18 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use futures::future::join_all;
 use rialto_control::state::trust::Member;
-use rialto_control::traffic::{GatewayKey, MetricsStore, MetricsWindow, ReportPage, ReportRejected, UnreachableNode, WindowSources, poll_interval};
+use rialto_control::traffic::{
+    GatewayKey, MetricsStore, MetricsWindow, ReportPage, ReportRejected, UnreachableNode,
+    WindowSources, poll_interval,
+};
 use rialto_types::id::{InstanceId, SpiffeId};
 use rialto_types::traffic::{self, TrafficReport};
 use rialto_wire::grpc::{TrafficInterval, TrafficReply, TrafficRequest};
 use rialto_wire::identity::now;
 use tokio::sync::watch;
 
-use crate::limits;
 use crate::blocking::run_blocking;
+use crate::limits;
 use crate::members::Members;
 use crate::mutex::lock;
 use crate::raft::MemberId;

@@ -2,9 +2,9 @@
 
 use rialto_control::state::State;
 use rialto_control::state::trust::SealedCa;
-use rialto_types::resource::cluster::{bridge_trust_domain, trust_domain};
 use rialto_types::error::Chain;
 use rialto_types::id::{ClusterName, TrustDomain};
+use rialto_types::resource::cluster::{bridge_trust_domain, trust_domain};
 use rialto_wire::identity::{Fingerprint, TrustBundle, trust_digest};
 
 use crate::authority;

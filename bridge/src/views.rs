@@ -16,20 +16,22 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use futures::stream::BoxStream;
-use rialto_insight::check::check_workloads;
 use rialto_control::state::State;
 use rialto_control::traffic::MetricsWindow;
-use rialto_insight::view::{Catalog, ClusterPageQuery, FederationView, LevelHistory, ViewLiveness, ViewMetrics, changes};
+use rialto_insight::check::check_workloads;
+use rialto_insight::view::{
+    Catalog, ClusterPageQuery, FederationView, LevelHistory, ViewLiveness, ViewMetrics, changes,
+};
 use rialto_insight::visibility::Visibility;
+use rialto_rest::diff;
+use rialto_rest::server::{ApiResult, LiveEvent, RenderedView, Topic, ViewApi};
 use rialto_types::api::check::{CheckOutcome, CheckReport};
-use rialto_types::resource::cluster::ContactState;
 use rialto_types::object::{Kind, RoleKind};
 use rialto_types::rbac::UserInfo;
+use rialto_types::resource::cluster::ContactState;
 use rialto_types::traffic::ReportingGap;
 use rialto_types::view::{ViewQuery, ViewResponse};
-use rialto_rest::diff;
 use rialto_wire::identity::now;
-use rialto_rest::server::{ApiResult, LiveEvent, RenderedView, Topic, ViewApi};
 use tokio::sync::watch;
 
 use crate::blocking::{Priority, run_blocking};

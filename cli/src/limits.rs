@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-
 /// Bytes of the command line that choose the allocator: the longest path of a program on Linux, and
 /// a command.
 pub(crate) const COMMAND_LINE_PREFIX_BYTES: usize = 4_096 + 64;

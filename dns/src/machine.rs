@@ -19,8 +19,8 @@ use rialto_types::snapshot::Snapshot;
 use tokio::sync::watch;
 use tokio::time::MissedTickBehavior;
 
-use crate::limits;
 use crate::config::Upstream;
+use crate::limits;
 use crate::resolvers::{self, ResolverDiscovery};
 use crate::server::DnsServer;
 use crate::zone::DnsZone;

@@ -17,14 +17,14 @@
 
 use std::net::SocketAddr;
 
+use rialto_gateway_tunnel::header::StreamRefusal;
 use rialto_routing::admission::Permit;
 use rialto_routing::authorize::{Call, Headers, Operation};
 use rialto_routing::choose::HttpRequest;
-use rialto_routing::jwt::BearerToken;
 use rialto_routing::failure::refusal::Rejection;
 use rialto_routing::failure::retry::AttemptFailure;
+use rialto_routing::jwt::BearerToken;
 use rialto_types::error::Code;
-use rialto_gateway_tunnel::header::StreamRefusal;
 
 use crate::jwt::RequestToken;
 use crate::observe::FlowInfo;

@@ -5,11 +5,11 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rialto_transport::memory::MEMORY_BUDGET_BYTES_MIN;
 use rialto_routing::trace::SampleRate;
-use rialto_types::resource::cluster::GatewayAddress;
+use rialto_transport::memory::MEMORY_BUDGET_BYTES_MIN;
 use rialto_types::duration;
 use rialto_types::id::InstanceId;
+use rialto_types::resource::cluster::GatewayAddress;
 use rialto_wire::enroll::{AgentService, BootstrapSource, NoAgent};
 use rialto_wire::otlp::OtlpCollector;
 use rialto_wire::proxy::HttpProxy;
@@ -18,11 +18,10 @@ use serde::{Deserialize, Serialize};
 use crate::limits;
 
 pub use crate::jwt::JwksConfig;
-use rialto_gateway_io::memory::MemoryBudget;
 use crate::metrics::Metrics;
-use rialto_gateway_tunnel::{TransportMode, TunnelOptions, quic};
 pub use crate::udp_flows::UdpLimits;
-
+use rialto_gateway_io::memory::MemoryBudget;
+use rialto_gateway_tunnel::{TransportMode, TunnelOptions, quic};
 
 pub use rialto_gateway_http::config::{Http1Config, Http2Config, HttpConfig, InvalidLimit};
 

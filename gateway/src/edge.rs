@@ -21,13 +21,16 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
 use rialto_routing::choose::CallError;
-use rialto_routing::edge::{ClientLimiter, Destination, EdgeConnection, EdgeRouter, ListenerFaults, RouteLoss, missing_imports};
+use rialto_routing::edge::{
+    ClientLimiter, Destination, EdgeConnection, EdgeRouter, ListenerFaults, RouteLoss,
+    missing_imports,
+};
 use rialto_routing::failure::refusal::Rejection;
-use rialto_types::resource::cluster::trust_domain;
 use rialto_types::edge::{EdgeSettings, EdgeTable, ListenerProtocol};
 use rialto_types::error::Code;
 use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::id::{ClusterName, GatewayName, ServiceName, SpiffeId};
+use rialto_types::resource::cluster::trust_domain;
 use rialto_types::resource::service::Transport;
 use rialto_types::snapshot::Snapshot;
 

@@ -46,10 +46,10 @@ mod stream_pool;
 mod transport;
 mod upstream;
 
-pub(crate) use rialto_gateway_http::error::CodecError;
-pub(crate) use rialto_gateway_http::head::{HttpVersion, RequestHead};
 pub(crate) use local_response::LocalResponse;
 pub(crate) use policy::http_request;
+pub(crate) use rialto_gateway_http::error::CodecError;
+pub(crate) use rialto_gateway_http::head::{HttpVersion, RequestHead};
 
 /// How many bytes are needed to tell HTTP from other protocols.
 pub(crate) const SNIFF_BYTES: usize = 32;

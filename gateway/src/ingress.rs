@@ -10,6 +10,9 @@ use std::time::Instant;
 use std::{fmt, io};
 
 use nix::errno::Errno;
+use rialto_gateway_io::datagrams;
+use rialto_gateway_io::socket::set_options;
+use rialto_gateway_io::socket::tls::ClientTls;
 use rialto_routing::choose;
 use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::id::{EndpointName, ServiceName, VipKey};
@@ -20,13 +23,10 @@ use rialto_wire::listener::stop_accepting;
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::task::AbortHandle;
-use rialto_gateway_io::socket::set_options;
-use rialto_gateway_io::socket::tls::ClientTls;
-use rialto_gateway_io::datagrams;
 
 use crate::config::CaptureMode;
-use crate::shared::{FrontendTable, Tables, WorkerState};
 use crate::limits;
+use crate::shared::{FrontendTable, Tables, WorkerState};
 
 /// A connection from a local workload, and the service port that it dialled. With a frontend, they
 /// are its name and the listener's port until it selects a service.

@@ -37,8 +37,7 @@ mod worker;
 mod workers;
 
 pub use config::Config;
-#[doc(hidden)]
-pub use tcp::server_name::parse_server_name;
 pub use control::{Gateway, run, run_edge};
 pub use edge::{EdgeConfig, EdgeTunnelConfig};
-
+#[doc(hidden)]
+pub use tcp::server_name::parse_server_name;

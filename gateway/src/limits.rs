@@ -4,11 +4,16 @@ use std::num::{NonZeroU32, NonZeroUsize};
 use std::time::Duration;
 
 #[cfg(test)]
-pub(crate) use rialto_gateway_http::limits::{HTTP_INTERIM_RESPONSES_MAX};
-pub(crate) use rialto_gateway_http::limits::{HTTP_CLIENT_IDLE, HTTP_UPSTREAM_IDLE, HTTP1_LINGER_PAUSE_MAX, ENDPOINT_CONNECT_TIME_MAX};
-pub(crate) use rialto_gateway_tunnel::limits::{SLOW_RESPONSE_TIME_MAX, TUNNEL_MTU_MAX, TUNNEL_SHORT_PATH, TUNNEL_SEND_WINDOW_BYTES, UDP_QUEUE_MAX, LISTEN_BACKLOG};
+pub(crate) use rialto_gateway_http::limits::HTTP_INTERIM_RESPONSES_MAX;
+pub(crate) use rialto_gateway_http::limits::{
+    ENDPOINT_CONNECT_TIME_MAX, HTTP_CLIENT_IDLE, HTTP_UPSTREAM_IDLE, HTTP1_LINGER_PAUSE_MAX,
+};
 #[cfg(test)]
-pub(crate) use rialto_gateway_io::limits::{TCP_KEEPALIVE, EDGE_TLS_UNSENT_BYTES_MAX};
+pub(crate) use rialto_gateway_io::limits::{EDGE_TLS_UNSENT_BYTES_MAX, TCP_KEEPALIVE};
+pub(crate) use rialto_gateway_tunnel::limits::{
+    LISTEN_BACKLOG, SLOW_RESPONSE_TIME_MAX, TUNNEL_MTU_MAX, TUNNEL_SEND_WINDOW_BYTES,
+    TUNNEL_SHORT_PATH, UDP_QUEUE_MAX,
+};
 pub(crate) use rialto_types::limits::*;
 
 // health and load balancing

@@ -10,14 +10,14 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
+use rialto_gateway_io::memory::MemoryBudget;
+use rialto_gateway_tunnel::quic::StrayDatagrams;
 use rialto_routing::admission::AuditDenial;
 use rialto_types::finding::Finding;
 use rialto_wire::admin::IdentityMetrics;
 use rialto_wire::identity::Identity;
 use rialto_wire::otlp::ExportMetrics;
 use tokio::sync::watch;
-use rialto_gateway_io::memory::MemoryBudget;
-use rialto_gateway_tunnel::quic::StrayDatagrams;
 
 use crate::traffic::Totals;
 use local_counter::LocalCounter;

@@ -4,20 +4,20 @@ use std::cell::{Cell, OnceCell, RefCell};
 use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 
+use rialto_gateway_io::clock;
+use rialto_gateway_tunnel::header::OpenHeader;
+use rialto_gateway_tunnel::pool::PeerId;
 use rialto_routing::admission::adapt::AdaptivePermit;
 use rialto_routing::admission::{self, AuditDenial};
 use rialto_routing::authorize::{Call, CallerInfo, Operation};
 use rialto_routing::choose::{self, LoadGuard};
-use rialto_routing::health;
 use rialto_routing::failure::outcome::{self, Outcome};
+use rialto_routing::health;
 use rialto_types::error::Code;
 use rialto_types::id::{ClusterName, InstanceId, ServiceName, Timestamp};
 use rialto_types::resource::service::Transport;
 use rialto_wire::identity;
 use tokio::time::Instant;
-use rialto_gateway_io::clock;
-use rialto_gateway_tunnel::header::OpenHeader;
-use rialto_gateway_tunnel::pool::PeerId;
 
 use crate::access_log::{AccessRecord, EdgeRecord, HttpRecord};
 use crate::metrics::{FlowLabels, Side};

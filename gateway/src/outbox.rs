@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 
 use parking_lot::Mutex;
-use tokio::sync::Notify;
 use rialto_gateway_io::notify::wait_for;
+use tokio::sync::Notify;
 
 /// A bounded queue. When it is full, the oldest report is dropped.
 #[derive(Debug)]

@@ -3,10 +3,10 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use rialto_types::id::ServiceName;
 use rialto_gateway_io::datagrams::UdpBatcher;
 use rialto_gateway_io::scratch::ScratchBuffer;
 use rialto_gateway_tunnel::pool::{PeerId, TunnelPool};
+use rialto_types::id::ServiceName;
 
 use crate::access_log::AccessLog;
 use crate::jwt::TokenVerifier;

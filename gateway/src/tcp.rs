@@ -7,18 +7,18 @@
 
 use std::net::SocketAddr;
 
-use rialto_routing::health::EndpointOutcome;
+use rialto_gateway_io::socket::configure;
 use rialto_routing::failure::retry::AttemptFailure;
+use rialto_routing::health::EndpointOutcome;
 use rialto_types::error::{Chain, Code};
 use rialto_types::resource::service::Transport;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
-use rialto_gateway_io::socket::configure;
 
-use crate::limits;
 use self::copy::TcpRelayError;
 use crate::call::AttemptError;
 use crate::call::outbound::revoked_by_peer;
+use crate::limits;
 use crate::observe::FlowInfo;
 use crate::shared::WorkerState;
 

@@ -3,8 +3,10 @@
 use std::time::Instant;
 
 use bytes::Bytes;
+use rialto_routing::admission::rate::bytes::{
+    self as limit, ByteGrant, DatagramDirection, DatagramLimiter,
+};
 use rialto_routing::authorize::Call;
-use rialto_routing::admission::rate::bytes::{self as limit, ByteGrant, DatagramDirection, DatagramLimiter};
 
 use crate::shared::WorkerState;
 

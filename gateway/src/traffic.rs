@@ -18,6 +18,8 @@ use std::hash::{BuildHasher, RandomState};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use rialto_gateway_tunnel::ConnectionId;
+use rialto_gateway_tunnel::pool::{ConnectionReport, PeerId};
 use rialto_routing::failure::outcome::Outcome;
 use rialto_types::error::Code;
 use rialto_types::id::{ClusterName, ServiceName, SpiffeId};
@@ -25,8 +27,6 @@ use rialto_types::traffic::{
     BUCKETS, Histogram, LinkReport, TrafficCounts, TrafficKey, TrafficRecord, TrafficReport,
 };
 use rialto_wire::identity;
-use rialto_gateway_tunnel::ConnectionId;
-use rialto_gateway_tunnel::pool::{ConnectionReport, PeerId};
 
 use crate::limits;
 

@@ -14,6 +14,12 @@ use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
+use rialto_gateway_io::datagrams::UdpBatcher;
+use rialto_gateway_io::scratch::ScratchBuffer;
+use rialto_gateway_io::task_pool::TaskPool;
+use rialto_gateway_tunnel::pool::{Authenticate, IdentityError, PeerId, PoolEvent, TunnelPool};
+use rialto_gateway_tunnel::quic::{BindError, TunnelTls};
+use rialto_gateway_tunnel::{ConnectionId, ConnectionLost, ConnectionStats, TunnelEndpoint};
 use rialto_routing::health::{HealthEvent, HealthNotice, PathStats, PeerRef};
 use rialto_types::error::Chain;
 use rialto_types::id::{InstanceId, Role, SpiffeId};
@@ -21,18 +27,12 @@ use rialto_wire::identity::{self, ExpectedPeer, Identity};
 use rustls::pki_types::CertificateDer;
 use tokio::sync::Notify;
 use tokio::time::Instant;
-use rialto_gateway_io::datagrams::UdpBatcher;
-use rialto_gateway_io::scratch::ScratchBuffer;
-use rialto_gateway_io::task_pool::TaskPool;
-use rialto_gateway_tunnel::pool::{Authenticate, IdentityError, PeerId, PoolEvent, TunnelPool};
-use rialto_gateway_tunnel::quic::{BindError, TunnelTls};
-use rialto_gateway_tunnel::{ConnectionId, ConnectionLost, ConnectionStats, TunnelEndpoint};
 
-use crate::limits;
 use crate::config::CaptureMode;
 use crate::http::HttpContext;
 use crate::ingress::{Downstream, IngressListeners};
 use crate::jwt::TokenVerifier;
+use crate::limits;
 use crate::metrics::{PeerEvent, Side, SideCounters};
 use crate::shared::{
     DemandTracker, FlowGuard, FlowTelemetry, FlowTracker, HealthTracker, TableStore, Tables,

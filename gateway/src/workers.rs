@@ -10,9 +10,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use tokio::sync::{mpsc, oneshot};
 use rialto_gateway_tunnel::bind_worker_sockets;
 use rialto_gateway_tunnel::quic::{BindError, WorkerSocket};
+use tokio::sync::{mpsc, oneshot};
 
 use crate::limits;
 use crate::shared::Tables;

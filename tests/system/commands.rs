@@ -1,5 +1,5 @@
 //! Behaviour of single commands.
 
-pub(crate) mod support_bundle;
 pub(crate) mod describe;
 pub(crate) mod shell;
+pub(crate) mod support_bundle;

@@ -1,6 +1,6 @@
 //! Data, interfaces and components of other releases.
 
-pub(crate) mod version_skew;
-pub(crate) mod stored_data;
-pub(crate) mod released;
 pub(crate) mod first_release;
+pub(crate) mod released;
+pub(crate) mod stored_data;
+pub(crate) mod version_skew;

@@ -1,14 +1,14 @@
 //! The system tests: everything that needs several packages, or real processes of the binary.
 
-pub(crate) mod documents;
-pub(crate) mod compatibility;
-pub(crate) mod commands;
-pub(crate) mod web;
-pub(crate) mod control_plane;
-pub(crate) mod federation;
-pub(crate) mod support;
 mod bad_input;
+pub(crate) mod commands;
+pub(crate) mod compatibility;
+pub(crate) mod control_plane;
+pub(crate) mod documents;
+pub(crate) mod federation;
 mod fuzz;
 mod golden;
 mod simulation;
+pub(crate) mod support;
 mod tidy;
+pub(crate) mod web;

@@ -81,8 +81,11 @@ fn counters_and_locks_in_documents_are_rejected() {
 
 #[test]
 fn third_party_types_stay_in_their_adapter_modules() {
-    const KUBERNETES: &[&str] =
-        &["agent/src/kubernetes/api", "cli/client/src/commands/install", "cli/client/src/commands/uninstall"];
+    const KUBERNETES: &[&str] = &[
+        "agent/src/kubernetes/api",
+        "cli/client/src/commands/install",
+        "cli/client/src/commands/uninstall",
+    ];
     /// A word that indicates a third-party type, and the files that may use it.
     const HOMES: &[(&str, &[&str])] = &[
         ("raft::prelude", &["bridge/src/raft"]),

@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use rialto_control::join::{DisconnectedAgent, TokenAction, rejoin_action};
-use rialto_types::resource::cluster::{JoinRole, bridge_trust_domain};
 use rialto_types::error::Chain;
 use rialto_types::id::Role;
+use rialto_types::resource::cluster::{JoinRole, bridge_trust_domain};
 use rialto_types::text;
 use rialto_types::token::JoinToken;
 use rialto_wire::control_plane::ControlPlaneNodes;

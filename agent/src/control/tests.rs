@@ -5,12 +5,12 @@ use std::sync::Mutex;
 use std::time::Duration;
 
 use rialto_types::api::{ExplainRequest, Explanation};
-use rialto_types::resource::cluster::JoinRole;
 use rialto_types::edge::EdgeTable;
 use rialto_types::error::Code;
 use rialto_types::format::Format;
 use rialto_types::id::{InstanceId, Role, SpiffeId};
 use rialto_types::report::ReportChange;
+use rialto_types::resource::cluster::JoinRole;
 use rialto_types::snapshot::Snapshot;
 use rialto_types::token::JoinToken;
 use rialto_wire::digest::{hex, sha256};

@@ -1,8 +1,8 @@
 use std::collections::BTreeMap;
 
 use futures::FutureExt;
-use rialto_types::resource::cluster::trust_domain;
 use rialto_types::local::{EndpointHealth, LocalEndpoint};
+use rialto_types::resource::cluster::trust_domain;
 use rialto_wire::grpc::status_to_problem;
 use rialto_wire::transport;
 

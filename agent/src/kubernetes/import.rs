@@ -20,9 +20,9 @@ use http::Method;
 use rialto_types::api::{ExplainRequest, Explanation};
 use rialto_types::error::{Chain, Code, Problem};
 use rialto_types::id::{PortName, VipKey};
-use rialto_types::resource::import::PortProtocol;
 use rialto_types::local::LocalTable;
 use rialto_types::report::VirtualIps;
+use rialto_types::resource::import::PortProtocol;
 use rialto_types::snapshot::{ServiceEntry, Snapshot};
 use rialto_wire::digest::{hex, sha256};
 use rialto_wire::subscribe::{Backoff, ConfigHandler, HandlerError};
@@ -30,12 +30,12 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
-use crate::events::services_changed;
-use crate::limits;
 use super::api::{BodyKind, Error, KubeClient, allow_missing, concurrently};
 use super::mcs::MANAGER;
 use super::object::ObjectList;
 use super::owner::OwnerRef;
+use crate::events::services_changed;
+use crate::limits;
 
 /// The label of the Services that the agent manages.
 pub const IMPORT_LABEL: &str = "rialto.dev/import";

@@ -7,11 +7,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
-use rialto_control::statement_sync::{BatchBudget, KindListing, StatementBatch, StatusBatch, keep_served, within_size_limit};
+use rialto_control::statement_sync::{
+    BatchBudget, KindListing, StatementBatch, StatusBatch, keep_served, within_size_limit,
+};
 use rialto_types::format::Format;
 use rialto_types::map::Map;
 use rialto_types::object::{Key, Kind};
-use rialto_types::resource::statement::{ClusterStatements, Statement, StatementStatus, StatementVerdict};
+use rialto_types::resource::statement::{
+    ClusterStatements, Statement, StatementStatus, StatementVerdict,
+};
 
 use crate::limits;
 

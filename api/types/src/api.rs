@@ -1,25 +1,25 @@
 //! REST API types other than resources: history, status, convergence and explanations.
 
-pub mod upgrade;
-pub mod suggest;
-pub mod session;
-pub mod rotation;
-pub mod plan;
-pub mod fault;
-pub mod command;
-pub mod check;
-pub mod backup;
 pub mod access_review;
+pub mod backup;
+pub mod check;
+pub mod command;
+pub mod fault;
+pub mod plan;
+pub mod rotation;
+pub mod session;
+pub mod suggest;
+pub mod upgrade;
 
 use std::sync::Arc;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::resource::cluster::{ContactState, SubscriberStatus};
 use crate::error::Problem;
 use crate::id::{ClusterName, InstanceId, Revision, Timestamp};
 use crate::object::{Document, Key};
+use crate::resource::cluster::{ContactState, SubscriberStatus};
 
 /// A page of resources, all read at one revision.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]

@@ -18,8 +18,8 @@ use crate::limits;
 use crate::resource::owner::Owner;
 use crate::resource::route::{HttpRouteSpec, ParentRef};
 use crate::resource::spec::{Reference, References, ResourceSpec};
-use crate::text;
 use crate::resource::validate::{FieldError, invalid};
+use crate::text;
 
 mod kind;
 mod protection;

@@ -7,13 +7,13 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::resource::cluster::GatewayAddress;
 use crate::format::Format;
 use crate::id::{ClusterName, Namespace, ServiceName, Timestamp, VipKey};
+use crate::resource::cluster::GatewayAddress;
 use crate::resource::import::ImportProperties;
 use crate::resource::service::{self, ServiceOrigin, ServicePort};
-use crate::snapshot::HeadlessEndpoint;
 use crate::resource::stateful::ExportOptions;
+use crate::snapshot::HeadlessEndpoint;
 
 /// The part of a cluster's registry that other clusters may know.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

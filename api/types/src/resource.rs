@@ -1,15 +1,15 @@
 //! The spec and status of each resource kind, and what all specs share.
 
-pub mod validate;
-pub mod tenancy;
-pub mod statement;
-pub mod stateful;
-pub mod spec;
-pub mod service;
-pub mod route;
-pub mod rollout;
-pub mod policy;
-pub mod owner;
-pub mod naming;
-pub mod import;
 pub mod cluster;
+pub mod import;
+pub mod naming;
+pub mod owner;
+pub mod policy;
+pub mod rollout;
+pub mod route;
+pub mod service;
+pub mod spec;
+pub mod stateful;
+pub mod statement;
+pub mod tenancy;
+pub mod validate;

@@ -12,17 +12,19 @@ use std::num::NonZeroU16;
 
 use serde::{Deserialize, Serialize};
 
-use crate::resource::cluster::{GatewayAddress, ImportSettings};
 use crate::format::Format;
 use crate::id::{
     ClusterName, EndpointName, Hostname, Namespace, NamespaceOwners, NamespacePattern, PortName,
     ResourceName, Revision, ServiceName, TrustDomain,
 };
-use crate::resource::import::{Conflict, ImportPort, ImportProperties, PortProtocol};
 use crate::local::LocalEndpoint;
 use crate::map::Map;
+use crate::resource::cluster::{GatewayAddress, ImportSettings};
+use crate::resource::import::{Conflict, ImportPort, ImportProperties, PortProtocol};
 use crate::resource::naming::HostEntry;
-use crate::resource::policy::{AccessAction, AccessOperation, ClaimMatch, IdentityPattern, JwtProvider};
+use crate::resource::policy::{
+    AccessAction, AccessOperation, ClaimMatch, IdentityPattern, JwtProvider,
+};
 use crate::resource::route::Patterns;
 use crate::resource::service::{self, AppProtocol, ServiceOrigin, ServicePort};
 use crate::resource::stateful::StatefulEntry;

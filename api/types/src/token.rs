@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::resource::cluster::JoinRole;
 use crate::id::{ClusterName, ResourceName};
+use crate::resource::cluster::JoinRole;
 
 /// What a join token carries. Its text is `rialto1.` and the JSON of this in base64url.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]

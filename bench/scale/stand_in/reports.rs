@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use rialto_types::resource::cluster::trust_domain;
 use rialto_types::id::{InstanceId, SpiffeId};
 use rialto_types::limits;
 use rialto_types::report::{HealthSummary, ReportChange};
+use rialto_types::resource::cluster::trust_domain;
 use rialto_types::traffic::{LinkReport, TrafficCounts, TrafficKey, TrafficRecord, TrafficReport};
 use serde_json::{Value, json};
 

@@ -3,9 +3,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use rialto_control::state::command::{Action, Command};
-use rialto_types::resource::cluster::bridge_trust_domain;
-use rialto_types::id::{Role, SpiffeId, Timestamp};
 use rialto_rest::audit::{AuditVerdict, Expectations, LinePlace, Verification, Verifier};
+use rialto_types::id::{Role, SpiffeId, Timestamp};
+use rialto_types::resource::cluster::bridge_trust_domain;
 use rialto_wire::identity::{Issuer, KeyRequest, TrustBundle, now};
 use rialto_wire::otlp::receiver::TestCollector;
 use serde_json::{Value, json};

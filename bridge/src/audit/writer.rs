@@ -8,8 +8,8 @@ use std::io::Write as _;
 use std::path::PathBuf;
 
 use rialto_control::state::State;
-use rialto_types::id::Revision;
 use rialto_rest::audit::{AuditRecord, ChainLink};
+use rialto_types::id::Revision;
 use rialto_wire::identity::{Identity, file, now};
 use rialto_wire::log_file::LogFile;
 use rialto_wire::otlp::{OtlpSender, Records};

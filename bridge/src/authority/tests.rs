@@ -1,7 +1,7 @@
 use rialto_wire::identity::{ExpectedPeer, Fingerprint, TrustBundle, file, peer, token};
 
-use crate::limits;
 use super::*;
+use crate::limits;
 
 const AGENT: &str = "spiffe://east.rialto/rialto/agent/a1";
 

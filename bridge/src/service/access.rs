@@ -5,13 +5,13 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use rialto_control::rbac::Permissions;
 use rialto_control::state::command::Action;
+use rialto_rest::secret::TokenSecret;
+use rialto_rest::server::{AccessApi, ApiResult, RefusedWrite, TokenApi, WriteContext};
 use rialto_types::error::{Code, Problem};
 use rialto_types::object::{Metadata, Permission, Resource, Spec};
 use rialto_types::rbac::{Location, UserInfo};
 use rialto_types::resource::tenancy::{ApiTokenIssued, ApiTokenRequest, ApiTokenSpec};
 use rialto_wire::identity::now;
-use rialto_rest::server::{AccessApi, ApiResult, RefusedWrite, TokenApi, WriteContext};
-use rialto_rest::secret::TokenSecret;
 
 use super::write::write;
 use crate::authority::random_bytes;

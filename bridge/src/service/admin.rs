@@ -8,19 +8,21 @@ use async_trait::async_trait;
 use rialto_control::members;
 use rialto_control::state::command::Action;
 use rialto_control::upgrade::{self, Repair};
-use rialto_types::api::{MemberRemoved, TokenReplaced, TokenReplacement};
+use rialto_rest::secret::TokenSecret;
+use rialto_rest::server::{AdminApi, ApiResult, WriteContext};
 use rialto_types::api::backup::Backup;
-use rialto_types::resource::cluster::{JoinTokenIssued, JoinTokenRequest, JoinTokenSpec, bridge_trust_domain};
+use rialto_types::api::upgrade::Upgrade;
+use rialto_types::api::{MemberRemoved, TokenReplaced, TokenReplacement};
 use rialto_types::error::{Code, Problem};
 use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, InstanceId, ResourceName, Revision};
 use rialto_types::object::{Metadata, Resource, Spec};
+use rialto_types::resource::cluster::{
+    JoinTokenIssued, JoinTokenRequest, JoinTokenSpec, bridge_trust_domain,
+};
 use rialto_types::token::JoinToken;
-use rialto_types::api::upgrade::Upgrade;
 use rialto_wire::digest::hex;
 use rialto_wire::identity::{Fingerprint, now, token};
-use rialto_rest::server::{AdminApi, ApiResult, WriteContext};
-use rialto_rest::secret::TokenSecret;
 
 use super::install::JoinCommand;
 use crate::authority::{self, random_bytes};

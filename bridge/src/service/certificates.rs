@@ -1,14 +1,14 @@
 //! Issues certificates to components, and authenticates components by their certificates.
 
-use rialto_types::resource::cluster::trust_domain;
+use rialto_rest::server::ApiResult;
 use rialto_types::error::{Code, Problem};
 use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, GatewayName, InstanceId, Role, SpiffeId};
+use rialto_types::resource::cluster::trust_domain;
 use rialto_wire::digest::{hex, sha256};
 use rialto_wire::enroll::LocalComponent;
 use rialto_wire::grpc::{Anchor, Credentials, IssueRequest};
 use rialto_wire::identity::now;
-use rialto_rest::server::ApiResult;
 use rialto_wire::transport::PeerIdentity;
 use tonic::Request;
 

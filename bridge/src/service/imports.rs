@@ -5,11 +5,11 @@ use std::time::Instant;
 use futures::future::join_all;
 use rialto_control::import_expiry::ExpiryGuard;
 use rialto_control::state::command::Action;
+use rialto_rest::server::ApiResult;
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::{ClusterName, Revision, ServiceName};
 use rialto_wire::grpc::{ImportReply, ImportRequest, ServedRequest};
 use rialto_wire::identity::now;
-use rialto_rest::server::ApiResult;
 use tokio::time::{sleep, timeout};
 
 use crate::limits;

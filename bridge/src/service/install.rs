@@ -1,10 +1,10 @@
 //! Builds the shell command that joins a component with a new token.
 
-use rialto_types::resource::cluster::{JoinRole, JoinTokenRequest, Platform, trust_domain};
+use rialto_rest::server::ApiResult;
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::ClusterName;
+use rialto_types::resource::cluster::{JoinRole, JoinTokenRequest, Platform, trust_domain};
 use rialto_wire::identity::Fingerprint;
-use rialto_rest::server::ApiResult;
 
 use crate::node::Node;
 use crate::problem::unknown_cluster;

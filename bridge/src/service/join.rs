@@ -7,18 +7,18 @@ use rialto_control::join::{self, Vacancy};
 use rialto_control::members;
 use rialto_control::state::command::{Action, RedeemToken};
 use rialto_control::state::trust::Member;
-use rialto_types::resource::cluster::{JoinRole, JoinTokenSpec};
+use rialto_rest::secret::TokenSecret;
+use rialto_rest::server::ApiResult;
 use rialto_types::error::{Code, Problem};
 use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, InstanceId, ResourceName, SpiffeId};
+use rialto_types::resource::cluster::{JoinRole, JoinTokenSpec};
 use rialto_wire::grpc::join_server::Join;
 use rialto_wire::grpc::{
     Credentials, MemberAddress, MemberSecrets, RedeemRequest, problem_to_status,
 };
 use rialto_wire::identity::now;
-use rialto_rest::server::ApiResult;
 use tonic::{Request, Response, Status};
-use rialto_rest::secret::TokenSecret;
 
 use super::certificates::{issue_credentials, malformed_token};
 use crate::limits;

@@ -4,10 +4,10 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use rialto_types::resource::cluster::bridge_trust_domain;
 use rialto_types::error::{Code, Problem};
 use rialto_types::format::Format;
 use rialto_types::id::{InstanceId, Role};
+use rialto_types::resource::cluster::bridge_trust_domain;
 use rialto_wire::grpc::members_server::Members;
 use rialto_wire::grpc::{
     AddSealKeyReply, AddSealKeyRequest, DismissReply, DismissRequest, ExplainAnswer, ExplainRelay,

@@ -7,22 +7,22 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use rialto_control::compile::Compilation;
-use rialto_insight::plan::{self, Observations};
 use rialto_control::rbac::Permissions;
 use rialto_control::state::command::Put;
 use rialto_control::state::{Action, Command, State};
 use rialto_control::upgrade;
+use rialto_insight::plan::{self, Observations};
 use rialto_insight::visibility::Visibility;
+use rialto_rest::diff;
+use rialto_rest::server::{ApiResult, PlanApi};
+use rialto_types::api::plan::{Plan, PlanRequest, PlannedObject, Rehearsal, RehearsalRequest};
 use rialto_types::api::{Precondition, WriteResponse};
-use rialto_types::resource::cluster::SubscriberStatus;
 use rialto_types::error::{Code, Problem};
 use rialto_types::object::{self, Document, Key, Kind, Spec};
-use rialto_types::api::plan::{Plan, PlanRequest, PlannedObject, Rehearsal, RehearsalRequest};
 use rialto_types::rbac::UserInfo;
+use rialto_types::resource::cluster::SubscriberStatus;
 use rialto_types::traffic::TrafficQuery;
-use rialto_rest::diff;
 use rialto_wire::identity::now;
-use rialto_rest::server::{ApiResult, PlanApi};
 use tokio::sync::Semaphore;
 
 use super::control::Subscribers;

@@ -6,12 +6,13 @@ use async_trait::async_trait;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use futures::stream::BoxStream;
-use rialto_insight::access_review::matches_filter;
 use rialto_control::rbac::Permissions;
 use rialto_control::state::command::{Action, Put};
 use rialto_control::state::{ApplyError, Command, State, Success};
 use rialto_control::statement_sync;
+use rialto_insight::access_review::matches_filter;
 use rialto_insight::visibility::Visibility;
+use rialto_rest::server::{ApiResult, PageRequest, ResourceApi, WatchBatch, WriteContext};
 use rialto_types::api::access_review::HistoryFilter;
 use rialto_types::api::{
     DocumentList, History, HistoryEntry, ObjectChange, Precondition, WriteResponse,
@@ -21,7 +22,6 @@ use rialto_types::id::{Namespace, Revision};
 use rialto_types::object::{Document, Key, Kind, Resource};
 use rialto_types::rbac::UserInfo;
 use rialto_wire::identity::now;
-use rialto_rest::server::{ApiResult, PageRequest, ResourceApi, WatchBatch, WriteContext};
 
 use super::status::{self, StatusBuilder};
 use super::watch::Watches;

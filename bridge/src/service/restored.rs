@@ -1,8 +1,8 @@
 //! Handles a subscriber whose snapshot predates a restore, and so has data that the state lost.
 
 use rialto_control::state::command::{Action, Command};
-use rialto_types::resource::cluster::ContactState;
 use rialto_types::id::{ClusterName, Revision, Role};
+use rialto_types::resource::cluster::ContactState;
 use rialto_wire::identity::now;
 use tokio::time::{sleep, timeout};
 

@@ -4,11 +4,14 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use rialto_insight::access_review::Reviewer;
-use rialto_types::api::access_review::{AccessDecision, AccessMatrix, AccessMatrixQuery, CanIQuery, RoleCatalog, WhoAmI, WhoCan, WhoCanCall, WhoCanQuery};
+use rialto_rest::server::{ApiResult, ReviewApi};
+use rialto_types::api::access_review::{
+    AccessDecision, AccessMatrix, AccessMatrixQuery, CanIQuery, RoleCatalog, WhoAmI, WhoCan,
+    WhoCanCall, WhoCanQuery,
+};
 use rialto_types::id::ServiceName;
 use rialto_types::rbac::UserInfo;
 use rialto_wire::identity::now;
-use rialto_rest::server::{ApiResult, ReviewApi};
 
 use crate::blocking::run_blocking;
 use crate::node::Node;

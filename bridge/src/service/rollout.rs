@@ -10,13 +10,13 @@ use rialto_control::state::command::Action;
 use rialto_control::state::traffic::rollout::{ACTOR, RolloutRecord, RolloutTransition};
 use rialto_control::traffic::MetricsWindow;
 use rialto_insight::visibility::Visibility;
+use rialto_rest::server::{ApiResult, RolloutApi, WriteContext};
 use rialto_types::api::WriteResponse;
 use rialto_types::id::{Revision, ServiceName, Timestamp};
 use rialto_types::rbac::UserInfo;
 use rialto_types::resource::rollout::{RolloutControl, RolloutRequest, Rollouts};
 use rialto_types::resource::route::BackendRef;
 use rialto_wire::identity::now;
-use rialto_rest::server::{ApiResult, RolloutApi, WriteContext};
 use tokio::time::MissedTickBehavior;
 
 use super::write::{write, write_proposal};

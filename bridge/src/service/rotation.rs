@@ -12,12 +12,14 @@ use rialto_control::state::command::Action;
 use rialto_control::state::rotation::{DomainCas, Reseal, RotationAction};
 use rialto_control::state::{State, trust};
 use rialto_control::upgrade;
+use rialto_rest::server::{ApiResult, RotationApi, WriteContext};
+use rialto_types::api::rotation::{
+    RotationPhase, RotationRequest, RotationStatus, RotationStep, SealKeyReplaced,
+};
 use rialto_types::error::{Chain, Code, Problem};
 use rialto_types::id::{ClusterName, Role, SpiffeId, TrustDomain};
-use rialto_types::api::rotation::{RotationPhase, RotationRequest, RotationStatus, RotationStep, SealKeyReplaced};
 use rialto_wire::identity::bundle::TrustAnchor;
 use rialto_wire::identity::{ExpectedPeer, Issuer, KeyRequest, TrustBundle, now, peer};
-use rialto_rest::server::{ApiResult, RotationApi, WriteContext};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject as _;
 

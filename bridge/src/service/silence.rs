@@ -4,8 +4,8 @@ use std::time::Instant;
 
 use rialto_control::state::command::Action;
 use rialto_control::statement_sync::{AgentObservation, SilenceTracker};
-use rialto_types::resource::cluster::ContactState;
 use rialto_types::id::ClusterName;
+use rialto_types::resource::cluster::ContactState;
 
 use crate::limits;
 use crate::node::Node;

@@ -3,10 +3,10 @@
 use rialto_control::liveness::LivenessReport;
 use rialto_control::state::State;
 use rialto_control::status;
-use rialto_types::resource::cluster::ClusterStatus;
 use rialto_types::id::{ClusterName, ResourceName};
 use rialto_types::object::{Category, Document, Kind};
 use rialto_types::rbac::UserInfo;
+use rialto_types::resource::cluster::ClusterStatus;
 
 use crate::members::LivenessReports;
 use crate::node::Node;

@@ -6,16 +6,16 @@ use async_trait::async_trait;
 use rialto_control::state::State;
 use rialto_control::state::command::{Action, Put};
 use rialto_control::state::traffic::shift::UnshiftScope;
+use rialto_rest::server::{ActionWrites, ApiResult, TrafficApi, WriteContext};
+use rialto_types::api::command;
+use rialto_types::api::fault::FaultRequest;
 use rialto_types::api::{
     DrainResult, Precondition, ShiftRequest, UnshiftRequest, WriteOutcome, WriteResponse,
 };
-use rialto_types::api::command;
 use rialto_types::error::Problem;
-use rialto_types::api::fault::FaultRequest;
 use rialto_types::id::{ClusterName, ServiceName};
 use rialto_types::object::{Key, Resource};
 use rialto_wire::identity::now;
-use rialto_rest::server::{ActionWrites, ApiResult, TrafficApi, WriteContext};
 
 use super::write::{dry_run_write, write, write_proposal};
 use crate::node::Node;

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use rialto_insight::suggest;
-use rialto_types::id::ServiceName;
-use rialto_types::api::suggest::{PolicySuggestion, SuggestionQuery};
 use rialto_rest::server::{ApiResult, SuggestApi};
+use rialto_types::api::suggest::{PolicySuggestion, SuggestionQuery};
+use rialto_types::id::ServiceName;
 
 use crate::blocking::run_blocking;
 use crate::store::Store;

@@ -11,11 +11,11 @@ use futures::stream::{BoxStream, StreamExt};
 use rialto_control::rbac::{Permissions, location_of};
 use rialto_control::state::State;
 use rialto_control::statement_sync;
+use rialto_rest::server::{ApiResult, WatchBatch};
 use rialto_types::api::WatchEvent;
 use rialto_types::id::{Namespace, Revision};
 use rialto_types::object::{Key, Kind, Permission};
 use rialto_types::rbac::{UserInfo, Verb};
-use rialto_rest::server::{ApiResult, WatchBatch};
 use tokio::sync::{OwnedSemaphorePermit, watch};
 
 use super::status::{self, StatusBuilder};

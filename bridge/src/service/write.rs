@@ -5,15 +5,15 @@ use rialto_control::liveness;
 use rialto_control::state::traffic::shift::ShiftProposal;
 use rialto_control::state::trust::SealedCa;
 use rialto_control::state::{Action, Command, State};
+use rialto_rest::server::{ApiResult, WriteContext};
 use rialto_types::api::WriteResponse;
-use rialto_types::resource::cluster::{SubscriberStatus, trust_domain};
 use rialto_types::error::{Code, Problem};
 use rialto_types::format::Format;
 use rialto_types::id::ClusterName;
 use rialto_types::object::{Document, Key, Kind, Resource};
 use rialto_types::rbac::UserInfo;
+use rialto_types::resource::cluster::{SubscriberStatus, trust_domain};
 use rialto_wire::identity::now;
-use rialto_rest::server::{ApiResult, WriteContext};
 
 use crate::node::Node;
 use crate::problem::unexpected_outcome;

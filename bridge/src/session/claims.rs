@@ -5,14 +5,14 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use rialto_control::rbac;
 use rialto_control::state::State;
+use rialto_rest::secret::TokenSecret;
+use rialto_rest::server::NewSession;
+use rialto_types::api::session::BrowserSession;
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::Timestamp;
 use rialto_types::rbac::UserInfo;
-use rialto_types::api::session::BrowserSession;
-use rialto_rest::server::NewSession;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use rialto_rest::secret::TokenSecret;
 
 use crate::authority::{SealKey, random_bytes};
 use crate::node::Node;

@@ -3,9 +3,9 @@
 use std::collections::VecDeque;
 use std::time::Instant;
 
-use rialto_types::rbac::UserInfo;
-use rialto_types::api::session::BrowserSession;
 use rialto_rest::secret::TokenSecret;
+use rialto_types::api::session::BrowserSession;
+use rialto_types::rbac::UserInfo;
 
 use crate::limits;
 

@@ -10,13 +10,16 @@ use std::time::Instant;
 
 use async_trait::async_trait;
 use aws_lc_rs::constant_time::verify_slices_are_equal;
-use rialto_control::state::command::Action;
 use rialto_control::state::access::oidc::{OidcSession, OidcSessionChange};
+use rialto_control::state::command::Action;
+use rialto_rest::server::{ApiResult, NewSession, OidcApi};
+use rialto_types::api::session::{
+    BearerSession, DeviceAuthorization, DevicePoll, DeviceStatus, OidcCallback, OidcMethod,
+    OidcRedirect, SignInMethods,
+};
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::Timestamp;
-use rialto_types::api::session::{BearerSession, DeviceAuthorization, DevicePoll, DeviceStatus, OidcCallback, OidcMethod, OidcRedirect, SignInMethods};
 use rialto_wire::identity::now;
-use rialto_rest::server::{ApiResult, NewSession, OidcApi};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Semaphore, SemaphorePermit};

@@ -8,8 +8,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use rialto_control::state::command::Action;
 use rialto_control::state::access::oidc::{OidcSession, OidcSessionChange};
+use rialto_control::state::command::Action;
 use rialto_types::error::Problem;
 use rialto_types::rbac::UserInfo;
 use tokio::time::{Instant, sleep, timeout, timeout_at};

@@ -4,9 +4,9 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use futures::stream::{BoxStream, StreamExt};
+use rialto_rest::server::{LiveEvent, Topic};
 use rialto_types::error::Problem;
 use rialto_types::rbac::UserInfo;
-use rialto_rest::server::{LiveEvent, Topic};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 

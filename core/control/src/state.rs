@@ -138,7 +138,7 @@ pub struct State {
 
 /// The revision and the time at which a command is applied.
 #[derive(Debug, Clone, Copy)]
-struct ApplyContext {
+pub struct ApplyContext {
     revision: Revision,
     /// The state's monotonic clock, used for object ages and address quarantine.
     now: Timestamp,
@@ -149,7 +149,7 @@ struct ApplyContext {
 
 /// What a command handler changed, for `commit` to record.
 #[derive(Debug)]
-struct Effect {
+pub struct Effect {
     success: Success,
     /// One line for the history.
     summary: String,

@@ -6,9 +6,9 @@
 //! - `early_data`: which of a client's first bytes may be sent before the peer has accepted
 //! - `memory`: how large a buffer may become
 
-pub mod limits;
-pub mod send_queue;
-pub mod memory;
-pub mod keep_alive;
-pub mod early_data;
 pub mod congestion;
+pub mod early_data;
+pub mod keep_alive;
+pub mod limits;
+pub mod memory;
+pub mod send_queue;

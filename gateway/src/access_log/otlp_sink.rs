@@ -3,10 +3,10 @@
 
 use std::io::{self, Write};
 
+use rialto_gateway_http::grpc;
 use rialto_types::id::Timestamp;
 use rialto_wire::otlp::{self, Attributes, OtlpLog, OtlpSender, Records, Severity, Value};
 use serde_json::Value as Json;
-use rialto_gateway_http::grpc;
 
 /// An [`super::AccessLog`] output that exports to an OTLP collector.
 #[derive(Debug)]

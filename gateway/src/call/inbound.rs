@@ -4,14 +4,16 @@ use std::net::SocketAddr;
 use std::pin::pin;
 use std::time::Instant;
 
-use rialto_routing::admission::RateLimitCharge;
-use rialto_routing::choose::{EndpointRequest, choose_endpoint, named};
-use rialto_routing::choose::affinity::AffinityKey;
-use rialto_routing::failure::refusal::{RefusalCode, Rejection};
-use rialto_routing::failure::retry::{FailedAttempt, Retries, RetryDecision, RetryKind, TriedTarget};
-use rialto_types::resource::service::Transport;
 use rialto_gateway_io::clock;
 use rialto_gateway_tunnel::header::OpenHeader;
+use rialto_routing::admission::RateLimitCharge;
+use rialto_routing::choose::affinity::AffinityKey;
+use rialto_routing::choose::{EndpointRequest, choose_endpoint, named};
+use rialto_routing::failure::refusal::{RefusalCode, Rejection};
+use rialto_routing::failure::retry::{
+    FailedAttempt, Retries, RetryDecision, RetryKind, TriedTarget,
+};
+use rialto_types::resource::service::Transport;
 
 use super::permit::{AdmissionRequest, CheckedPermit, ServedBy};
 use super::{AttemptError, CallAbort, CallProtocol, EndpointAttempt, RequestView, as_call};

@@ -6,19 +6,21 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 
+use rialto_gateway_tunnel::header::{self, Backend, OpenHeader, OpenResponse, StreamMode};
+use rialto_gateway_tunnel::pool::{OpenedStream, PeerId};
+use rialto_gateway_tunnel::{RecvStream, TunnelConnection};
 use rialto_routing::admission::{self, RateLimitCharge};
 use rialto_routing::authorize::Call;
 use rialto_routing::choose::affinity::AffinityKey;
 use rialto_routing::failure::fault::{self, FaultAction, InjectedFault};
 use rialto_routing::failure::refusal::{RefusalCode, Rejection};
-use rialto_routing::failure::retry::{AttemptFailure, FailedAttempt, GiveUpReason, Retries, RetryDecision, RetryKind, TriedTarget};
+use rialto_routing::failure::retry::{
+    AttemptFailure, FailedAttempt, GiveUpReason, Retries, RetryDecision, RetryKind, TriedTarget,
+};
 use rialto_types::error::{Chain, Code};
 use rialto_types::resource::service::Transport;
 use rialto_wire::identity;
 use tokio::time::{Instant, sleep};
-use rialto_gateway_tunnel::header::{self, Backend, OpenHeader, OpenResponse, StreamMode};
-use rialto_gateway_tunnel::pool::{OpenedStream, PeerId};
-use rialto_gateway_tunnel::{RecvStream, TunnelConnection};
 
 use super::permit::{AdmissionRequest, CheckedPermit, Grant, ServedBy, hold, until_revoked};
 use super::select::{CallTarget, SelectedTarget, TargetQuery, TargetSelector};

@@ -1,11 +1,11 @@
 //! Admission of a stream from a peer gateway. The gateway must have capacity and not be draining,
 //! and the peer must be allowed to vouch for the caller.
 
-use rialto_routing::authorize::{self, CallerInfo};
-use rialto_routing::failure::refusal::Rejection;
 use rialto_gateway_tunnel::header::{OpenHeader, OpenResponse, RefusalCode, StreamRefusal};
 use rialto_gateway_tunnel::pool::PeerId;
 use rialto_gateway_tunnel::{RecvStream, ResetCode, SendStream};
+use rialto_routing::authorize::{self, CallerInfo};
+use rialto_routing::failure::refusal::Rejection;
 
 use crate::metrics::Side;
 use crate::observe::FlowInfo;

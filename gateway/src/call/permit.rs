@@ -7,13 +7,13 @@ use std::time::{Duration, Instant};
 
 use futures::FutureExt;
 use futures::future::LocalBoxFuture;
+use rialto_gateway_io::clock;
 use rialto_routing::admission::{self, Admission, Permit, QueuedRequest, RateLimitCharge};
 use rialto_routing::authorize::Call;
 use rialto_routing::failure::refusal::Rejection;
 use rialto_types::error::Code;
 use rialto_types::resource::service::Transport;
 use tokio::time::{sleep, sleep_until};
-use rialto_gateway_io::clock;
 
 use super::{CallAbort, CallProtocol, HoldReason, token_without_key};
 use crate::jwt::RequestToken;

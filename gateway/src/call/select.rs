@@ -5,12 +5,12 @@ use std::fmt::{self, Write as _};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
+use rialto_gateway_tunnel::pool::PeerId;
 use rialto_routing::choose::{self, CallError, Choice, NoTrace, RouteRequest, Stage};
 use rialto_routing::failure::retry::{Retries, TriedTarget};
 use rialto_types::error::Code;
 use rialto_types::id::{EndpointName, ServiceName};
 use tokio::time::timeout_at;
-use rialto_gateway_tunnel::pool::PeerId;
 
 use crate::shared::{Tables, WorkerState};
 

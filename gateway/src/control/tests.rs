@@ -5,10 +5,11 @@ use std::path::Path;
 use std::pin::Pin;
 
 use futures::Stream;
-use rialto_types::resource::cluster::GatewayAddress;
+use rialto_gateway_io::testing::until_async;
 use rialto_types::edge::ListenerProtocol;
 use rialto_types::id::{Revision, ServiceName, SpiffeId};
 use rialto_types::local::{EndpointHealth, LocalEndpoint};
+use rialto_types::resource::cluster::GatewayAddress;
 use rialto_types::resource::service::{AppProtocol, ServicePort};
 use rialto_types::snapshot::{ClusterEntry, FailoverEntry, ServiceEntry, SnapshotEntry};
 use rialto_wire::grpc::control_server::{Control as ControlService, ControlServer};
@@ -25,12 +26,11 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
-use rialto_gateway_io::testing::until_async;
 
-use crate::limits;
 use super::*;
 use crate::config::{AccessLogTarget, CaptureMode, TunnelConfig};
 use crate::edge::tests::{edge_table, import};
+use crate::limits;
 
 const PORT: u16 = 9080;
 

@@ -4,6 +4,9 @@
 use std::net::SocketAddr;
 use std::rc::Rc;
 
+use rialto_gateway_io::memory::MemoryBudget;
+use rialto_gateway_io::socket::tls::ClientTls;
+use rialto_gateway_io::socket::{peek_until, reset_on_drop};
 use rialto_routing::edge;
 use rialto_types::edge::{EdgeSettings, ListenerProtocol};
 use rialto_types::finding::Finding;
@@ -11,9 +14,6 @@ use rialto_types::resource::service::Transport;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
-use rialto_gateway_io::memory::MemoryBudget;
-use rialto_gateway_io::socket::tls::ClientTls;
-use rialto_gateway_io::socket::{peek_until, reset_on_drop};
 
 use super::{EdgeClient, EdgeView};
 use crate::http::HttpContext;

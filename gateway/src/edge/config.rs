@@ -6,16 +6,18 @@ use std::num::NonZeroU32;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use rialto_gateway_http::config::HttpConfig;
+use rialto_gateway_tunnel::TransportMode;
 use rialto_routing::trace::SampleRate;
 use rialto_types::duration;
 use rialto_types::id::{GatewayName, InstanceId};
 use rialto_wire::enroll::AgentService;
 use rialto_wire::otlp::OtlpCollector;
 use serde::{Deserialize, Serialize};
-use rialto_gateway_http::config::HttpConfig;
-use rialto_gateway_tunnel::TransportMode;
 
-use crate::config::{self, AccessLogTarget, CaptureMode, Config, Error, JwksConfig, TunnelConfig, UdpLimits};
+use crate::config::{
+    self, AccessLogTarget, CaptureMode, Config, Error, JwksConfig, TunnelConfig, UdpLimits,
+};
 use crate::limits;
 
 /// Fields without a comment mean the same as in [`Config`].

@@ -4,6 +4,9 @@ use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::path::Path;
 
+use rialto_gateway_io::memory::MemoryBudget;
+use rialto_gateway_io::socket::tls::ClientTls;
+use rialto_gateway_io::testing::{until, until_async};
 use rialto_routing::edge::{local_view, snapshot_view};
 use rialto_types::edge::{
     BackendTarget, CertificateFiles, EdgeBackend, EdgeListener, EdgeRule, ObjectName,
@@ -18,9 +21,6 @@ use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tokio_util::either::Either;
-use rialto_gateway_io::memory::MemoryBudget;
-use rialto_gateway_io::socket::tls::ClientTls;
-use rialto_gateway_io::testing::{until, until_async};
 
 use super::*;
 use crate::metrics::{Side, SideReason};

@@ -5,13 +5,13 @@ use std::cell::OnceCell;
 use std::rc::Rc;
 
 use bytes::Bytes;
+use rialto_gateway_http::chunks::Chunks;
+use rialto_gateway_http::grpc;
+use rialto_gateway_http::head::RequestHead;
+use rialto_gateway_http::hop::ClientConnection;
 use rialto_routing::authorize::CallerInfo;
 use rialto_types::error::Code;
 use tokio::time::timeout;
-use rialto_gateway_http::chunks::Chunks;
-use rialto_gateway_http::head::RequestHead;
-use rialto_gateway_http::hop::ClientConnection;
-use rialto_gateway_http::grpc;
 
 use super::alarm::LazyAlarm;
 use super::exchange::{ProxyRequest, RequestLimits, Truncation};
@@ -21,9 +21,9 @@ use super::stream_pool::StreamPool;
 use super::transport::{ChunkSink, ChunkSource};
 use super::{HttpContext, ResponseStatus};
 use crate::access_log::HttpRecord;
+use crate::limits;
 use crate::observe::FlowInfo;
 use crate::shared::Tables;
-use crate::limits;
 
 /// How to close a client's connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

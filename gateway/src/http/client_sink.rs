@@ -10,13 +10,13 @@ use std::time::Duration;
 
 use bytes::Buf;
 use futures::FutureExt;
+use rialto_gateway_http::chunks::Chunks;
+use rialto_gateway_io::socket::tls::ClientTls;
+use rialto_gateway_io::socket::try_send_with_fin;
 use tokio::io::{AsyncWriteExt, Interest};
 use tokio::net::TcpStream;
 use tokio::net::tcp::WriteHalf;
 use tokio::time::timeout;
-use rialto_gateway_http::chunks::Chunks;
-use rialto_gateway_io::socket::tls::ClientTls;
-use rialto_gateway_io::socket::try_send_with_fin;
 
 use super::transport::{ChunkSink, send_all};
 

@@ -16,17 +16,18 @@ use std::time::Duration;
 
 use bytes::Buf;
 use futures::FutureExt;
-use rialto_routing::failure::outcome::http_status_of_grpc;
-use rialto_types::resource::route::HeaderModifier;
-use tokio::time::{Instant, timeout};
 use rialto_gateway_http::chunks::Chunks;
 use rialto_gateway_http::error::CodecError;
-use rialto_gateway_http::head::{Framing, HeaderLimits, HttpVersion, RequestHead, ResponseHead, WEBSOCKET};
+use rialto_gateway_http::head::{
+    Framing, HeaderLimits, HttpVersion, RequestHead, ResponseHead, WEBSOCKET,
+};
 use rialto_gateway_http::head_reader::HeadReader;
 use rialto_gateway_http::hop::ClientConnection;
 use rialto_gateway_tunnel::header::StreamRefusal;
+use rialto_routing::failure::outcome::http_status_of_grpc;
+use rialto_types::resource::route::HeaderModifier;
+use tokio::time::{Instant, timeout};
 
-use crate::{config, limits};
 use super::alarm::LazyAlarm;
 use super::replay::ReplayBuffer;
 use super::session::SessionHeaders;
@@ -34,6 +35,7 @@ use super::transport::{AcceptError, ChunkSink, ChunkSource};
 use crate::observe::Observer;
 use crate::shared::FlowTracker;
 use crate::throttle::Throttle;
+use crate::{config, limits};
 
 mod convert;
 mod progress;

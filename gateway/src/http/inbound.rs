@@ -6,7 +6,15 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 
+use rialto_gateway_http::chunks::Chunks;
+use rialto_gateway_http::head::{Framing, RequestHead};
+use rialto_gateway_http::hop::ClientConnection;
 use rialto_gateway_io::prefetch::prefetch;
+use rialto_gateway_tunnel::header::{
+    self, NextRequestHeader, OpenHeader, OpenResponse, RefusalCode, StreamMode, StreamRefusal,
+};
+use rialto_gateway_tunnel::pool::PeerId;
+use rialto_gateway_tunnel::{RecvStream, ResetCode, SendStream};
 use rialto_routing::authorize::CallerInfo;
 use rialto_routing::choose;
 use rialto_routing::choose::affinity::EndpointId;
@@ -15,14 +23,7 @@ use rialto_routing::failure::retry;
 use rialto_types::error::{Chain, Code};
 use rialto_types::format::Format;
 use tokio::time::Instant;
-use rialto_gateway_http::chunks::Chunks;
-use rialto_gateway_http::head::{Framing, RequestHead};
-use rialto_gateway_http::hop::ClientConnection;
-use rialto_gateway_tunnel::header::{self, NextRequestHeader, OpenHeader, OpenResponse, RefusalCode, StreamMode, StreamRefusal};
-use rialto_gateway_tunnel::pool::PeerId;
-use rialto_gateway_tunnel::{RecvStream, ResetCode, SendStream};
 
-use crate::limits;
 use super::alarm::LazyAlarm;
 use super::client::http_record;
 use super::endpoint::EndpointCall;
@@ -40,6 +41,7 @@ use crate::call::inbound::Inbound;
 use crate::call::peer::{self, AdmittedStream};
 use crate::call::{AttemptError, CallAbort, CallProtocol, EndpointAttempt, HoldReason};
 use crate::jwt::RequestToken;
+use crate::limits;
 use crate::observe::FlowInfo;
 use crate::shared::{FlowGuard, Tables};
 

@@ -2,16 +2,16 @@
 //! do.
 
 use bytes::Bytes;
+use rialto_gateway_http::error::CodecError;
+use rialto_gateway_http::grpc;
+use rialto_gateway_http::head::{RequestHead, reason_phrase};
+use rialto_gateway_http::hop::ClientConnection;
 use rialto_routing::authorize::CallerInfo;
 use rialto_routing::failure::refusal::{RefusalCode, Rejection};
 use rialto_types::error::Code;
 use rialto_types::id::SpiffeId;
 use rialto_types::resource::policy::FixedResponse;
 use rialto_types::resource::route::HeaderField;
-use rialto_gateway_http::error::CodecError;
-use rialto_gateway_http::head::{RequestHead, reason_phrase};
-use rialto_gateway_http::hop::ClientConnection;
-use rialto_gateway_http::grpc;
 
 use crate::limits;
 

@@ -5,20 +5,19 @@ use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::task::{Context, Poll};
 
-use rialto_gateway_io::clock;
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::FusedFuture;
-use tokio::io::AsyncWriteExt;
-use tokio::net::TcpStream;
-use tokio::time::{Instant, timeout};
 use rialto_gateway_http::chunks::Chunks;
 use rialto_gateway_http::error::CodecError;
 use rialto_gateway_http::head::RequestHead;
+use rialto_gateway_io::clock;
 use rialto_gateway_io::prefetch::prefetched;
 use rialto_gateway_io::socket::ResetGuard;
+use tokio::io::AsyncWriteExt;
+use tokio::net::TcpStream;
+use tokio::time::{Instant, timeout};
 
-use crate::limits;
 use super::alarm::LazyAlarm;
 use super::client::{ClientHandler, CloseMode};
 use super::client_sink::ClientSink;
@@ -27,6 +26,7 @@ use super::pipeline::{ClientInfo, Stage};
 use super::transport::{ChunkSource, TcpSource};
 use super::{HttpContext, exchange, http2};
 use crate::ingress::Downstream;
+use crate::limits;
 
 /// Serves a local workload's connection until it closes, and hands it over if it turns out to be
 /// HTTP/2. Each request passes `first` before the other stages.

@@ -17,14 +17,14 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use rialto_gateway_http::error::CodecError;
+use rialto_gateway_http::head::RequestHead;
 use rialto_routing::choose::{self, HttpRequest, RouteFilters};
 use rialto_routing::failure::retry::{Retries, RetryKind};
 use rialto_types::id::{EndpointName, ServiceName};
 use rialto_types::resource::route::{HeaderModifier, HttpRetry, Scheme};
 use rialto_types::snapshot::MirrorEntry;
 use rialto_wire::identity;
-use rialto_gateway_http::error::CodecError;
-use rialto_gateway_http::head::RequestHead;
 
 use super::exchange::{RequestOptions, Response};
 use super::policy::{self, http_request};

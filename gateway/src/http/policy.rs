@@ -1,8 +1,8 @@
 //! Presents a request's head to routes and policies.
 
+use rialto_gateway_http::head::RequestHead;
 use rialto_routing::choose::HttpRequest;
 use rialto_routing::jwt::{self, BearerToken, TokenError};
-use rialto_gateway_http::head::RequestHead;
 
 use crate::call::RequestView;
 use crate::jwt::AuthorizationHeader;

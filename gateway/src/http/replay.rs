@@ -1,10 +1,10 @@
 //! The replay buffer, which stores a request body for retries.
 
-use rialto_gateway_io::arena;
 use bytes::Bytes;
-use smallvec::SmallVec;
 use rialto_gateway_http::head::RequestHead;
+use rialto_gateway_io::arena;
 use rialto_gateway_io::memory::{MemoryBudget, Reservation};
+use smallvec::SmallVec;
 
 use crate::limits;
 

@@ -6,10 +6,10 @@
 
 use std::borrow::Cow;
 
+use rialto_gateway_http::head::ResponseHead;
 use rialto_routing::choose::affinity::EndpointId;
 use rialto_routing::choose::{ServedBy, StickySession};
 use rialto_types::resource::route::{HeaderField, HeaderModifier};
-use rialto_gateway_http::head::ResponseHead;
 
 use crate::call::EndpointAttempt;
 use crate::call::outbound::PeerAttempt;

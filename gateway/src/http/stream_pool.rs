@@ -8,9 +8,9 @@ use std::collections::HashMap;
 use std::rc::Rc;
 
 use rialto_gateway_io::clock;
+use rialto_gateway_tunnel::pool::{OpenedStream, PeerId};
 use rialto_types::id::{EndpointName, ServiceName, SpiffeId};
 use tokio::time::Instant;
-use rialto_gateway_tunnel::pool::{OpenedStream, PeerId};
 
 use crate::limits;
 

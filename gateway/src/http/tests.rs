@@ -4,6 +4,7 @@ use std::cell::{OnceCell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
+use rialto_gateway_io::testing::{until, until_async};
 use rialto_types::resource::policy::AccessOperation;
 use rialto_types::resource::route::{HttpMatch, PathMatch, PathMatchKind};
 use rialto_types::resource::service::AppProtocol;
@@ -11,7 +12,6 @@ use rialto_types::snapshot::{RouteRule, WeightedBackend};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
-use rialto_gateway_io::testing::{until, until_async};
 
 use super::exchange::RequestLimits;
 use super::may_be_request;

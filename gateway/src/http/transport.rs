@@ -7,8 +7,6 @@ use std::task::{Context, Poll, ready};
 
 use bytes::{Buf as _, Bytes, BytesMut};
 use futures::FutureExt;
-use tokio::net::TcpStream;
-use tokio::net::tcp::ReadHalf;
 use rialto_gateway_http::chunks::{Chunks, INLINE_CHUNKS};
 use rialto_gateway_http::head::ResponseHead;
 use rialto_gateway_io::scratch::ScratchBuffer;
@@ -16,6 +14,8 @@ use rialto_gateway_io::socket::tls::{ClientTls, PlainReader};
 use rialto_gateway_io::socket::{TcpStats, poll_send};
 use rialto_gateway_tunnel::header::{self, HeaderReadError, OpenResponse, StreamRefusal};
 use rialto_gateway_tunnel::{CHUNKS_PER_READ, RecvStream, SendStream, StreamError};
+use tokio::net::TcpStream;
+use tokio::net::tcp::ReadHalf;
 
 use crate::limits;
 

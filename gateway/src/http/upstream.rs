@@ -9,17 +9,17 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use rialto_gateway_http::head::RequestHead;
+use rialto_gateway_io::clock;
+use rialto_gateway_io::memory::MemoryBudget;
+use rialto_gateway_io::scratch::ScratchBuffer;
+use rialto_gateway_io::socket::configure;
 use rialto_routing::detect::DownstreamProtocol;
 use rialto_types::resource::service::AppProtocol;
 use rustc_hash::FxHashMap;
 use socket2::SockRef;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
-use rialto_gateway_http::head::RequestHead;
-use rialto_gateway_io::clock;
-use rialto_gateway_io::memory::MemoryBudget;
-use rialto_gateway_io::scratch::ScratchBuffer;
-use rialto_gateway_io::socket::configure;
 
 use super::alarm::LazyAlarm;
 use super::exchange::{self, ExchangeError, ExchangeOptions, ProxyRequest, Response};

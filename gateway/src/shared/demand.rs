@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
+use rialto_gateway_tunnel::pool::PeerId;
 use rialto_routing::imports;
-use rialto_types::resource::cluster::GatewayAddress;
 use rialto_types::id::{ClusterName, ServiceName};
+use rialto_types::resource::cluster::GatewayAddress;
 use rialto_types::snapshot::Snapshot;
 use rustc_hash::FxHashMap;
-use rialto_gateway_tunnel::pool::PeerId;
 
 /// Calls are tracked in every import mode, because the mode may change while they are open.
 #[derive(Default)]

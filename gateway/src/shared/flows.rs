@@ -8,9 +8,9 @@ use std::task::{Poll, Waker};
 
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::gauge::Gauge;
+use rialto_gateway_io::notify::wait_until;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
-use rialto_gateway_io::notify::wait_until;
 
 use crate::limits;
 use crate::metrics::{Metrics, Side, SideLabel};

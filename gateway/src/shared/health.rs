@@ -4,9 +4,9 @@ use std::cell::{Cell, RefCell};
 use std::net::SocketAddr;
 use std::time::Instant;
 
+use rialto_gateway_io::clock;
 use rialto_routing::health::{EndpointOutcome, Health, HealthEvent, HealthNotice};
 use rialto_types::resource::service::Transport;
-use rialto_gateway_io::clock;
 
 use crate::limits;
 

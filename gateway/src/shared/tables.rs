@@ -9,6 +9,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Instant;
 
+use rialto_gateway_io::notify::wait_until;
 use rialto_routing::authorize::{self, CallerInfo};
 use rialto_routing::runtime::{GatewayView, Runtime};
 use rialto_types::id::{ClusterName, ServiceName, SpiffeId};
@@ -17,7 +18,6 @@ use rialto_types::resource::service::Transport;
 use rialto_types::snapshot::Snapshot;
 use tokio::sync::Notify;
 use tokio::time::timeout;
-use rialto_gateway_io::notify::wait_until;
 
 use super::snapshot_watch::SnapshotCounter;
 use super::unknown_sources::UnknownSources;

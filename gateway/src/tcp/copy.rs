@@ -10,13 +10,13 @@ use std::pin::pin;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
-use tokio::net::TcpStream;
-use tokio::net::tcp::{ReadHalf, WriteHalf};
-use tokio::time::sleep;
 use rialto_gateway_io::scratch::ScratchBuffer;
 use rialto_gateway_io::socket::tls::ClientTls;
 use rialto_gateway_io::socket::{ResetGuard, poll_send};
 use rialto_gateway_tunnel::{CHUNKS_PER_READ, RecvStream, ResetCode, SendStream, StreamError};
+use tokio::net::TcpStream;
+use tokio::net::tcp::{ReadHalf, WriteHalf};
+use tokio::time::sleep;
 
 use crate::throttle::Throttle;
 use crate::traffic::TrafficCounter;

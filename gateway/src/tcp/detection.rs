@@ -6,11 +6,11 @@
 
 use std::cell::Cell;
 
+use rialto_gateway_io::socket::peek_until;
+use rialto_gateway_tunnel::RecvStream;
 use rialto_routing::detect;
 use rialto_types::id::ServiceName;
 use tokio::net::TcpStream;
-use rialto_gateway_io::socket::peek_until;
-use rialto_gateway_tunnel::RecvStream;
 
 use crate::limits;
 use crate::shared::WorkerState;

@@ -7,14 +7,14 @@ use std::cell::Cell;
 use std::io;
 
 use bytes::Bytes;
-use rialto_transport::early_data::EarlyDataPolicy;
+use rialto_gateway_io::socket::peek_until;
+use rialto_gateway_tunnel::pool::OpenedStream;
 use rialto_routing::failure::refusal::Rejection;
 use rialto_routing::failure::retry::AttemptFailure;
+use rialto_transport::early_data::EarlyDataPolicy;
 use rialto_types::error::Code;
 use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpStream;
-use rialto_gateway_io::socket::peek_until;
-use rialto_gateway_tunnel::pool::OpenedStream;
 
 use crate::call::AttemptError;
 use crate::call::outbound::PeerAttempt;

@@ -1,9 +1,9 @@
 //! Serves a TCP connection at the destination gateway.
 
-use tokio::net::TcpStream;
 use rialto_gateway_io::socket::reset_on_drop;
 use rialto_gateway_tunnel::header::OpenResponse;
 use rialto_gateway_tunnel::{RecvStream, ResetCode, SendStream, StreamError};
+use tokio::net::TcpStream;
 
 use super::copy::{self, RelayBytes, RelayMeter, TcpRelayError};
 use super::{RelayResult, connect};

@@ -1,14 +1,14 @@
 //! Serves a TCP connection at the source gateway.
 
-use rialto_routing::choose;
-use rialto_transport::early_data::EarlyDataPolicy;
-use rialto_types::error::Code;
-use tokio::net::TcpStream;
 use rialto_gateway_io::socket::reset_on_drop;
 use rialto_gateway_io::socket::tls::ClientTls;
 use rialto_gateway_tunnel::TunnelConnection;
 use rialto_gateway_tunnel::header::StreamMode;
 use rialto_gateway_tunnel::pool::OpenedStream;
+use rialto_routing::choose;
+use rialto_transport::early_data::EarlyDataPolicy;
+use rialto_types::error::Code;
+use tokio::net::TcpStream;
 
 use super::copy::{self, Direction, RelayBytes, RelayMeter, TcpRelayError};
 use super::detection::{Detection, ServerStream};

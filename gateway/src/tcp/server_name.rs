@@ -4,13 +4,13 @@
 use std::io;
 
 use bytes::{Buf, Bytes};
+use rialto_gateway_io::socket::peek_until;
+use rialto_gateway_tunnel::{RecvStream, SendStream};
 use rialto_transport::early_data::POSTGRES_SSL_REQUEST;
 use rustls::server::Acceptor;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
-use rialto_gateway_io::socket::peek_until;
-use rialto_gateway_tunnel::{RecvStream, SendStream};
 
 use crate::limits;
 

@@ -3,11 +3,11 @@
 
 use std::net::SocketAddr;
 
+use rialto_gateway_http::grpc;
+use rialto_gateway_tunnel::pool::PeerId;
 use rialto_types::id::{ClusterName, SpiffeId};
 use rialto_types::resource::service::Transport;
 use rialto_wire::otlp::{self, Attributes, Value};
-use rialto_gateway_http::grpc;
-use rialto_gateway_tunnel::pool::PeerId;
 
 use crate::access_log::{AccessRecord, HttpRecord};
 use crate::metrics::Side;
@@ -52,7 +52,9 @@ pub(super) fn span_error(record: &AccessRecord<'_>) -> Option<String> {
     }
     let http = record.http.as_ref()?;
     let status = http.status.filter(|status| *status >= 500).map(|status| status.to_string());
-    let rpc = http.grpc_status.filter(|status| rialto_routing::failure::outcome::is_grpc_failure(*status));
+    let rpc = http
+        .grpc_status
+        .filter(|status| rialto_routing::failure::outcome::is_grpc_failure(*status));
     status.or_else(|| rpc.map(|status| grpc::status_name(status).to_owned()))
 }
 

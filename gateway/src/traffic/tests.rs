@@ -1,12 +1,12 @@
+use rialto_gateway_tunnel::{ConnectionStats, TransportKind};
 use rialto_routing::failure::outcome::Cause;
 use rialto_types::id::InstanceId;
 use rialto_types::snapshot::Snapshot;
 use rialto_types::traffic::{TransportChoice, TransportReason, TunnelTransport};
 use tokio_util::task::AbortOnDropHandle;
-use rialto_gateway_tunnel::{ConnectionStats, TransportKind};
 
-use crate::limits;
 use super::*;
+use crate::limits;
 use crate::outbox::Outbox;
 
 fn service(name: &str) -> ServiceName {

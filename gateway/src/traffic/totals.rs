@@ -16,8 +16,8 @@ use rialto_types::id::{ClusterName, NamespaceOwners};
 use rialto_types::snapshot::Snapshot;
 use rialto_types::traffic::{Histogram, LinkReport, TrafficCounts, TrafficKey};
 
-use crate::limits;
 use super::{CounterDelta, OUTCOME_KINDS, TraceExemplar};
+use crate::limits;
 
 /// Totals by service, backend, destination and the caller's workspace. The caller is not a label,
 /// because callers come and go and each would add a permanent series.

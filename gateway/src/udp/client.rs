@@ -8,9 +8,9 @@ use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
 
 use bytes::Bytes;
+use rialto_gateway_io::datagrams::UdpPeer;
 use rialto_types::id::ServiceName;
 use tokio::time::Instant;
-use rialto_gateway_io::datagrams::UdpPeer;
 
 use super::relay::{DatagramIo, UdpRelayError};
 use crate::ingress::UdpListener;

@@ -6,12 +6,12 @@ use std::net::SocketAddr;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
-use rialto_routing::health::EndpointOutcome;
+use rialto_gateway_io::datagrams::{self, UdpPeer};
 use rialto_routing::failure::retry::AttemptFailure;
+use rialto_routing::health::EndpointOutcome;
 use rialto_types::resource::service::Transport;
 use tokio::io::Interest;
 use tokio::net::UdpSocket;
-use rialto_gateway_io::datagrams::{self, UdpPeer};
 
 use super::relay::{DatagramIo, UdpRelayError};
 use crate::call::AttemptError;

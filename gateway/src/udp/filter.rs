@@ -1,8 +1,8 @@
 //! Drops datagrams according to the service's policies: fault injection and rate limits.
 
 use bytes::Bytes;
-use rialto_routing::failure::fault;
 use rialto_routing::admission::rate::bytes::{DatagramDirection, DatagramLimiter};
+use rialto_routing::failure::fault;
 use rialto_wire::identity;
 
 use crate::metrics::{Side, SideReason};

@@ -1,9 +1,9 @@
 //! Serves a UDP flow at the destination gateway.
 
-use tokio::time::sleep;
 use rialto_gateway_tunnel::datagrams::DatagramSender;
 use rialto_gateway_tunnel::header::OpenResponse;
 use rialto_gateway_tunnel::{RecvStream, SendStream};
+use tokio::time::sleep;
 
 use super::endpoint::UdpEndpoint;
 use super::filter::{DatagramFilter, RelayPosition};

@@ -4,13 +4,13 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::SocketAddr;
 use std::task::{Context, Waker};
 
+use rialto_gateway_tunnel::datagrams::DatagramSender;
+use rialto_gateway_tunnel::header::{RefusalCode, StreamMode};
+use rialto_gateway_tunnel::pool::OpenedStream;
 use rialto_routing::choose::FlowKind;
 use rialto_routing::failure::retry::AttemptFailure;
 use rialto_types::format::Format;
 use tokio::time::timeout;
-use rialto_gateway_tunnel::datagrams::DatagramSender;
-use rialto_gateway_tunnel::header::{RefusalCode, StreamMode};
-use rialto_gateway_tunnel::pool::OpenedStream;
 
 use super::client::UdpClient;
 use super::endpoint::UdpEndpoint;

@@ -6,8 +6,8 @@ use std::pin::pin;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
-use tokio::time::{Instant, sleep_until};
 use rialto_gateway_tunnel::StreamError;
+use tokio::time::{Instant, sleep_until};
 
 use super::filter::DatagramFilter;
 use super::state::UdpFlowState;

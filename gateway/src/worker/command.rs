@@ -5,13 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{io, thread};
 
+use rialto_gateway_tunnel::TunnelOptions;
+use rialto_gateway_tunnel::pool::SharedConnections;
+use rialto_gateway_tunnel::quic::{BindError, WorkerSocket};
 use rialto_types::id::{ClusterName, InstanceId};
 use rialto_wire::identity::Identity;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::LocalSet;
-use rialto_gateway_tunnel::TunnelOptions;
-use rialto_gateway_tunnel::pool::SharedConnections;
-use rialto_gateway_tunnel::quic::{BindError, WorkerSocket};
 
 use super::{Frontend, Worker};
 use crate::access_log::AccessLog;

@@ -4,14 +4,16 @@ use std::fmt::Debug;
 use std::pin::pin;
 use std::rc::Rc;
 
+use rialto_gateway_io::prefetch::prefetched;
+use rialto_gateway_io::socket::reset_on_drop;
+use rialto_gateway_tunnel::header::{
+    self, FirstHeader, RefusalCode, RelayHeader, StreamMode, StreamRefusal,
+};
+use rialto_gateway_tunnel::pool::PeerId;
+use rialto_gateway_tunnel::{RecvStream, SendStream};
 use rialto_types::finding::Finding;
 use tokio::task::AbortHandle;
 use tokio::time::timeout;
-use rialto_gateway_io::prefetch::prefetched;
-use rialto_gateway_io::socket::reset_on_drop;
-use rialto_gateway_tunnel::header::{self, FirstHeader, RefusalCode, RelayHeader, StreamMode, StreamRefusal};
-use rialto_gateway_tunnel::pool::PeerId;
-use rialto_gateway_tunnel::{RecvStream, SendStream};
 
 use super::Worker;
 use super::detect::DetectedProtocol;

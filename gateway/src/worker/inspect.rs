@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::{Value, json};
 use rialto_gateway_tunnel::pool::ConnectionReport;
+use serde_json::{Value, json};
 
 use super::Worker;
 use crate::metrics::Side;

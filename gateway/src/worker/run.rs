@@ -4,16 +4,16 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
+use rialto_gateway_tunnel::pool::ConnectionReport;
+use rialto_routing::admission::rate;
 use rialto_routing::health::{self, Health, HealthEvent};
 use rialto_routing::{explain, imports};
-use rialto_routing::admission::rate;
 use rialto_types::api::{ExplainRequest, Explanation};
 use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::id::ServiceName;
 use rialto_wire::identity::{self, ExpectedPeer};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
-use rialto_gateway_tunnel::pool::ConnectionReport;
 
 use super::{GATEWAY, Worker, WorkerCommand};
 use crate::metrics::{PeerLabel, PeerStats, Side};

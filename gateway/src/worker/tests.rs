@@ -4,10 +4,13 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
+use rialto_gateway_io::testing::{until, until_async};
+use rialto_gateway_tunnel::header::OpenHeader;
+use rialto_gateway_tunnel::{TransportMode, TunnelOptions, bind_worker_sockets};
 use rialto_routing::health::EndpointOutcome;
-use rialto_types::resource::cluster::{GatewayAddress, trust_domain};
 use rialto_types::id::{ClusterName, Revision, ServiceName, SpiffeId};
 use rialto_types::local::{EndpointHealth, LocalCaller, LocalEndpoint, LocalTable};
+use rialto_types::resource::cluster::{GatewayAddress, trust_domain};
 use rialto_types::resource::policy::{AccessAction, AccessOperation};
 use rialto_types::resource::service::{AppProtocol, ServicePort, Transport};
 use rialto_types::snapshot::{
@@ -21,9 +24,6 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::mpsc;
 use tokio::task::{JoinSet, LocalSet};
 use tokio::time::timeout;
-use rialto_gateway_io::testing::{until, until_async};
-use rialto_gateway_tunnel::header::OpenHeader;
-use rialto_gateway_tunnel::{TransportMode, TunnelOptions, bind_worker_sockets};
 
 use super::*;
 use crate::access_log::AccessLog;

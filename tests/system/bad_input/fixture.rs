@@ -14,10 +14,10 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use prost::Message as _;
-use rialto_types::resource::cluster::trust_domain;
 use rialto_types::id::{ClusterName, Revision, Role, ServiceName, SpiffeId, Timestamp};
 use rialto_types::limits;
 use rialto_types::local::{EndpointHealth, LocalEndpoint, LocalTable};
+use rialto_types::resource::cluster::trust_domain;
 use rialto_types::resource::service::{AppProtocol, ServicePort};
 use rialto_types::snapshot::{
     ClusterEntry, FailoverEntry, NamesEntry, ServiceEntry, SnapshotEntry,

@@ -3,8 +3,8 @@
 use rialto_types::report::ReportedService;
 use serde_json::json;
 
-use crate::support::agent::Agent;
 use crate::control_plane::rest::Bridge;
+use crate::support::agent::Agent;
 use crate::support::running_demo::policy;
 
 #[tokio::test(flavor = "multi_thread")]

@@ -10,9 +10,9 @@ use std::process::Stdio;
 use anyhow::{Context as _, ensure};
 use serde_json::{Value, json};
 
+use crate::control_plane::statements::directory_with_statements;
 use crate::federation::demo::{ChildGuard, PROGRAM, demo, demo_output, wait_until};
 use crate::federation::manual_setup::{ManualSetup, REST};
-use crate::control_plane::statements::directory_with_statements;
 
 const RELEASED: &str = "RIALTO_RELEASED";
 const WEST_TCP: &str = "10.88.2.11:443";
@@ -200,7 +200,8 @@ fn an_earlier_gateway_follows_statements_and_weights_and_denies_under_jwt() -> a
         check_weighted_calls(&setup)?;
     }
 
-    let vectors: Value = serde_json::from_str(include_str!("../../../gateway/testdata/pyjwt.json"))?;
+    let vectors: Value =
+        serde_json::from_str(include_str!("../../../gateway/testdata/pyjwt.json"))?;
     let token = vectors["valid"]["RS256"].as_str().context("a token")?;
     let keys = vectors["keySet"].to_string();
     let jwt = json!({ "issuer": "https://id.example", "audiences": ["reviews"], "jwks": keys });

@@ -11,8 +11,8 @@ use serde_json::json;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
-use crate::support::agent::Agent;
 use crate::control_plane::rest::Bridge;
+use crate::support::agent::Agent;
 use crate::support::running_demo::policy;
 
 #[tokio::test(flavor = "multi_thread")]

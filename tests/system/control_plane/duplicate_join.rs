@@ -16,8 +16,8 @@ use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
-use crate::support::agent::Agent;
 use crate::control_plane::rest::Bridge;
+use crate::support::agent::Agent;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rejected_token_never_takes_over_but_a_new_one_does() {

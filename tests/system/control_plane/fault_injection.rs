@@ -2,9 +2,9 @@
 
 use serde_json::{Value, json};
 
-use crate::support::agent::Agent;
-use crate::federation::demo::wait_until;
 use crate::control_plane::rest::Bridge;
+use crate::federation::demo::wait_until;
+use crate::support::agent::Agent;
 
 const FAULTS: &str = "/api/v1/namespaces/shop/faults/reviews";
 

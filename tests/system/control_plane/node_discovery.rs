@@ -3,8 +3,8 @@
 
 use serde_json::{Value, json};
 
-use crate::federation::demo::wait_until;
 use crate::control_plane::rest::{Bridge, SHOP, workspace};
+use crate::federation::demo::wait_until;
 
 const TOKEN: &str = "0123456789abcdef0123456789abcdef";
 

@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
-use crate::support::agent::Agent;
 use crate::control_plane::rest::Bridge;
+use crate::support::agent::Agent;
 use crate::support::running_demo::policy;
 
 /// East exports `shop/web` and `bank/ledger`.
@@ -70,7 +70,11 @@ async fn a_rehearsal_names_the_services_that_live_only_in_the_lost_cluster() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_team_plans_only_its_own_changes_and_sees_only_its_own_services() {
     let bridge = federation().await;
-    bridge.put("/api/v1/workspaces/shop", "", &crate::control_plane::rest::workspace("shop", "shop"));
+    bridge.put(
+        "/api/v1/workspaces/shop",
+        "",
+        &crate::control_plane::rest::workspace("shop", "shop"),
+    );
     let request =
         json!({ "name": "ci", "role": "service-owner", "scope": "workspace:shop", "ttl": "1h" });
     let issued = post(&bridge, &bridge.authorization(), "apitokens", &request);

@@ -6,8 +6,8 @@ use std::net::{TcpListener, TcpStream};
 use rialto_types::report::ReportedService;
 use serde_json::{Value, json};
 
-use crate::support::agent::Agent;
 use crate::control_plane::rest::Bridge;
+use crate::support::agent::Agent;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn callers_with_a_header_get_their_own_version_until_the_shift_ends() {

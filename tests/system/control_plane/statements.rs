@@ -5,12 +5,15 @@ use std::time::Duration;
 
 use rialto_agent::link::{self, FindingSources, LinkInputs};
 use rialto_control::statement_sync::StatementBatch;
-use rialto_types::resource::cluster::bridge_trust_domain;
 use rialto_types::format::Format;
 use rialto_types::id::{Revision, Role, Timestamp};
 use rialto_types::map::Map;
 use rialto_types::object::{Document, Key, Kind};
-use rialto_types::resource::statement::{ClusterStatements, Statement, StatementContent, StatementSource, StatementStatus, StatementVerdict};
+use rialto_types::resource::cluster::bridge_trust_domain;
+use rialto_types::resource::statement::{
+    ClusterStatements, Statement, StatementContent, StatementSource, StatementStatus,
+    StatementVerdict,
+};
 use rialto_wire::control_plane::ControlPlaneNodes;
 use rialto_wire::enroll::{self, IdentityDir, PeerAddresses};
 use rialto_wire::grpc::agent_message::Message as FromAgent;
@@ -25,8 +28,8 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio_stream::wrappers::ReceiverStream;
 
-use crate::support::agent::Agent;
 use crate::control_plane::rest::{Bridge, EAST};
+use crate::support::agent::Agent;
 
 const POLICIES: &str = "/api/v1/namespaces/books/failoverpolicies";
 const GRANT: &str = "apiVersion: rialto.dev/v1alpha1

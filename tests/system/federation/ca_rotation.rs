@@ -5,8 +5,8 @@ use std::process::Command;
 use anyhow::ensure;
 use serde_json::{Value, json};
 
-use crate::federation::manual_setup::ManualSetup;
 use crate::control_plane::rest::Bridge;
+use crate::federation::manual_setup::ManualSetup;
 
 #[test]
 fn every_key_is_rotated_without_a_failed_call() -> anyhow::Result<()> {
@@ -70,7 +70,9 @@ fn an_external_ca_signs_the_control_plane_ca_and_backups_have_the_new_keys() {
 
     first.stdout_of(&["rotate", "sealing-key"]);
     second.start_another("bridge-3", json!({})).stdout_of(&["backup", &backup]);
-    let checked = Command::new(crate::federation::demo::PROGRAM).args(["restore", &backup, "--check"]).output();
+    let checked = Command::new(crate::federation::demo::PROGRAM)
+        .args(["restore", &backup, "--check"])
+        .output();
     assert!(checked.expect("it starts").status.success());
 }
 

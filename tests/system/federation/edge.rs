@@ -10,9 +10,9 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use rcgen::{CertificateParams, KeyPair, SigningKey as _};
 use serde_json::{Value, json};
 
+use crate::commands::support_bundle::unpacked;
 use crate::federation::demo::{PROGRAM, wait_until};
 use crate::support::running_demo::{RunningDemo, policy};
-use crate::commands::support_bundle::unpacked;
 
 const HOST: &str = "shop.example";
 const EAST: &str = "10.88.1.11";

@@ -7,7 +7,9 @@ use std::process::{Command, Stdio};
 use anyhow::{Context as _, ensure};
 use serde_json::{Value, json};
 
-use crate::federation::demo::{ChildGuard, PROGRAM, demo, demo_output, lock_demo, need_namespaces, register, wait_until};
+use crate::federation::demo::{
+    ChildGuard, PROGRAM, demo, demo_output, lock_demo, need_namespaces, register, wait_until,
+};
 
 const URL: &str = "http://six.books.svc.clusterset.local:9080";
 /// Workloads that speak gRPC, and their addresses.

@@ -12,7 +12,9 @@ use anyhow::{Context as _, ensure};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::federation::demo::{ChildGuard, PROGRAM, demo, demo_output, lock_demo, need_namespaces, wait_until};
+use crate::federation::demo::{
+    ChildGuard, PROGRAM, demo, demo_output, lock_demo, need_namespaces, wait_until,
+};
 
 const BRIDGE: &str = "10.88.0.11:7600";
 /// Not the default address, which the demo uses in this network.

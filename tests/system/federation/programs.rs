@@ -13,7 +13,9 @@ use std::process::Command;
 use anyhow::{Context as _, ensure};
 use serde_json::{Value, json};
 
-use crate::federation::demo::{ChildGuard, PROGRAM, demo, demo_output, lock_demo, need_namespaces, register, wait_until};
+use crate::federation::demo::{
+    ChildGuard, PROGRAM, demo, demo_output, lock_demo, need_namespaces, register, wait_until,
+};
 
 /// The unused workload of `vms`.
 const ENDPOINT: &str = "10.89.3.9";

@@ -5,7 +5,9 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, ensure};
 use serde_json::Value;
 
-use crate::federation::demo::{ChildGuard, PROGRAM, demo, demo_output, lock_demo, need_namespaces, wait_until};
+use crate::federation::demo::{
+    ChildGuard, PROGRAM, demo, demo_output, lock_demo, need_namespaces, wait_until,
+};
 
 /// Runs in west only.
 const REVIEWS: &str = "http://reviews-v2.books.svc.clusterset.local:9080";

@@ -7,12 +7,14 @@ use std::rc::Rc;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 use rialto_bridge::publish::PublishedSnapshot;
-use rialto_insight::check::{CheckInput, StoredObjects};
-use rialto_control::liveness::{self, LivenessReport, LivenessTracker, MemberReport, NodeDiagnostics};
+use rialto_control::liveness::{
+    self, LivenessReport, LivenessTracker, MemberReport, NodeDiagnostics,
+};
 use rialto_control::state::command::{Bootstrap, Put, Restore};
 use rialto_control::state::trust::{Member, SealedCa};
 use rialto_control::state::{Action, ApplyResult, Command, Precondition, State, codec};
 use rialto_control::status;
+use rialto_insight::check::{CheckInput, StoredObjects};
 use rialto_types::api::MemberRole;
 use rialto_types::api::check::CheckReport;
 use rialto_types::format::Format;

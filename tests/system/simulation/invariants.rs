@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use rialto_routing::admission::check_access;
-use rialto_routing::authorize::{Call, CallerInfo, Operation};
-use rialto_insight::check::StoredObjects;
 use rialto_control::liveness::LivenessReport;
 use rialto_control::status;
+use rialto_insight::check::StoredObjects;
+use rialto_routing::admission::check_access;
+use rialto_routing::authorize::{Call, CallerInfo, Operation};
 use rialto_types::api::check::CheckLevel;
 use rialto_types::id::{Revision, ServiceName};
 

@@ -1,8 +1,8 @@
 //! A fake agent of cluster `east`, which a test connects to a real control plane node.
 
-use rialto_types::resource::cluster::bridge_trust_domain;
 use rialto_types::id::Role;
 use rialto_types::report::ReportChange;
+use rialto_types::resource::cluster::bridge_trust_domain;
 use rialto_wire::enroll;
 use rialto_wire::grpc::agent_message::Message as FromAgent;
 use rialto_wire::grpc::agent_reply::Message as ToAgent;

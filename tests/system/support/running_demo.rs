@@ -9,7 +9,9 @@ use anyhow::{Context as _, ensure};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::federation::demo::{ChildGuard, PROGRAM, demo, demo_output, lock_demo, need_namespaces, wait_until};
+use crate::federation::demo::{
+    ChildGuard, PROGRAM, demo, demo_output, lock_demo, need_namespaces, wait_until,
+};
 
 pub(crate) struct RunningDemo {
     pub(crate) dir: PathBuf,

@@ -4,8 +4,8 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use crate::federation::demo::PROGRAM;
 use crate::control_plane::rest::Bridge;
+use crate::federation::demo::PROGRAM;
 
 /// What `make` builds before the binary; absent where only cargo ran.
 fn built() -> Option<String> {

@@ -5,8 +5,8 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
-use crate::federation::demo::wait_until;
 use crate::control_plane::rest::{Bridge, until, workspace};
+use crate::federation::demo::wait_until;
 
 fn cluster(name: &str) -> String {
     json!({

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use rialto_types::edge::{EdgeRoute, Gateway, ObjectMeta, ObjectName, ReferenceGrant, RouteKind};
 use rialto_types::id::{self, Namespace, Timestamp};
-use rialto_types::text;
 use rialto_types::resource::validate::FieldError;
+use rialto_types::text;
 use serde::Deserialize;
 use serde_json::Value;
 

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
 use rialto_types::id::{ClusterName, ServiceName, VipKey};
-use rialto_types::resource::import::{ImportPort, IpFamily};
 use rialto_types::report::VirtualIps;
+use rialto_types::resource::import::{ImportPort, IpFamily};
 use rialto_types::snapshot::{ImportEntry, ServiceEntry, Snapshot};
 use serde_json::{Value, json};
 

@@ -13,10 +13,10 @@ use rialto_types::snapshot::{HeadlessEndpoint, ImportEntry, ServiceEntry};
 use rialto_wire::digest::{hex, sha256};
 use serde_json::{Value, json};
 
-use crate::limits;
 use super::super::owner::OwnerRef;
 use super::MANAGER;
 use super::live::{MANAGED_BY, with_digest};
+use crate::limits;
 
 /// The label that names a slice's controller.
 pub(super) const SLICE_MANAGED_BY: &str = "endpointslice.kubernetes.io/managed-by";

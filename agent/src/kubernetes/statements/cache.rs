@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use rialto_control::statement_sync::status_without_agent;
 use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::map::Map;
 use rialto_types::object::Kind;
 use rialto_types::resource::statement::ClusterStatements;
 use serde_json::Value;
-use rialto_control::statement_sync::status_without_agent;
 
 use super::convert::{LiveObject, Observed, key_of};
 use crate::kubernetes::object::ObjectKey;

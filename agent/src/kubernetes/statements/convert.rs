@@ -6,7 +6,9 @@ use rialto_types::edge::{EdgeRoute, ObjectMeta, ObjectName, RouteKind};
 use rialto_types::id::{self, Namespace, ServiceName};
 use rialto_types::object::{self, Category, Document, Key, Kind, Metadata, Spec};
 use rialto_types::resource::route::{HttpMatch, HttpRule};
-use rialto_types::resource::statement::{InvalidSpec, Statement, StatementContent, StatementSource};
+use rialto_types::resource::statement::{
+    InvalidSpec, Statement, StatementContent, StatementSource,
+};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::Value;

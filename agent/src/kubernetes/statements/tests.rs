@@ -1,7 +1,9 @@
-use rialto_types::id::Timestamp;
-use rialto_types::resource::statement::{InvalidSpec, Statement, StatementContent, StatementStatus, StatementVerdict};
-use serde_json::{Value, json};
 use rialto_control::statement_sync::status_without_agent;
+use rialto_types::id::Timestamp;
+use rialto_types::resource::statement::{
+    InvalidSpec, Statement, StatementContent, StatementStatus, StatementVerdict,
+};
+use serde_json::{Value, json};
 
 use super::convert::{Observed, items};
 use super::status::{StatusChange, status_change};

@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
-use rialto_types::resource::cluster::GatewayAddress;
 use rialto_types::report::ClusterReport;
+use rialto_types::resource::cluster::GatewayAddress;
 
 use super::*;
 

@@ -6,12 +6,11 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use rialto_types::id::{InstanceId, ServiceName};
-use rialto_types::resource::import;
 use rialto_types::local::LocalCaller;
 use rialto_types::report::{ReportedExport, VirtualIps};
+use rialto_types::resource::import;
 use rialto_types::resource::service::AppProtocol;
 
-use crate::limits;
 use crate::config::AgentMode;
 use crate::kubernetes::cluster_local::is_placeholder;
 use crate::kubernetes::import::IMPORT_LABEL;
@@ -20,6 +19,7 @@ use crate::kubernetes::object::{
     EndpointSlice, Namespace, ObjectKey, Service, ServiceExport, ServicePort,
     SessionAffinityConfig, SliceEndpoint,
 };
+use crate::limits;
 use crate::provider::address::{self, Loopback};
 use crate::provider::{Registry, RegistryEndpoint, RegistryError, RegistryPort, RegistryService};
 

@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::id::{ClusterName, Namespace, ResourceName, Revision, ServiceName, SpiffeId, Timestamp};
 use crate::object::{Key, Kind, Permission, RoleKind, RoleRule};
-use crate::resource::policy::AccessAction;
 use crate::rbac::{Location, Scope, Verb};
+use crate::resource::policy::AccessAction;
 
 /// The authenticated user, and everything that they are granted.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

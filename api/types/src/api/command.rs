@@ -4,8 +4,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::duration;
 use crate::api::fault::FaultRequest;
+use crate::duration;
 use crate::id::{ClusterName, ResourceName, Revision, ServiceName};
 use crate::object::Key;
 use crate::resource::route::HeaderMatch;

@@ -12,7 +12,9 @@ use super::object::parse_field;
 use super::object::{GATEWAY_GROUP, MULTICLUSTER_GROUP, ObjectMeta, ObjectName, ObjectRef};
 use crate::id::Namespace;
 use crate::limits;
-use crate::resource::route::{self, GrpcRouteSpec, HttpFilter, HttpFilterKind, HttpRouteSpec, HttpRule, TcpRouteSpec};
+use crate::resource::route::{
+    self, GrpcRouteSpec, HttpFilter, HttpFilterKind, HttpRouteSpec, HttpRule, TcpRouteSpec,
+};
 use crate::resource::spec::ResourceSpec;
 use crate::resource::validate::{FieldError, check_count, invalid};
 

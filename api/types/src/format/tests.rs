@@ -1,7 +1,7 @@
+use super::*;
 use crate::resource::cluster::{GatewayAddress, trust_domain};
 use crate::resource::service::ServicePort;
 use crate::snapshot::{AccessEntry, ClusterEntry, SnapshotEntry, TrafficEntry};
-use super::*;
 
 /// As written by releases that have no TCP address.
 const FIRST: &str = r#"{"id":"g1","address":"192.0.2.1:9443"}"#;

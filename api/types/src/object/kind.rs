@@ -13,11 +13,15 @@ use serde_json::Value;
 use serde_json::value::RawValue;
 
 use super::{Error, parse};
-use crate::resource::cluster::{ClusterSpec, JoinTokenSpec};
 use crate::format::Format;
+use crate::resource::cluster::{ClusterSpec, JoinTokenSpec};
 use crate::resource::naming::{ExternalServiceSpec, ServiceAliasSpec};
-use crate::resource::policy::{AccessPolicySpec, FailoverPolicySpec, GuardrailSpec, TrafficPolicySpec, WorkspaceSpec};
-use crate::resource::route::{BackendRef, GrpcRouteSpec, HttpRouteSpec, ParentRef, TcpRouteSpec, TlsRouteSpec};
+use crate::resource::policy::{
+    AccessPolicySpec, FailoverPolicySpec, GuardrailSpec, TrafficPolicySpec, WorkspaceSpec,
+};
+use crate::resource::route::{
+    BackendRef, GrpcRouteSpec, HttpRouteSpec, ParentRef, TcpRouteSpec, TlsRouteSpec,
+};
 use crate::resource::service::{ServiceExportSpec, ServiceSpec};
 use crate::resource::spec::{References, ResourceSpec};
 use crate::resource::tenancy::{ApiTokenSpec, RoleBindingSpec, TenantSpec};

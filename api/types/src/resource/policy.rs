@@ -11,7 +11,9 @@ use crate::id::{ClusterName, NamespacePattern, ResourceName, SpiffeId};
 use crate::limits;
 use crate::resource::route::{RefGroup, RefKind, check_method, is_normalized_path};
 use crate::resource::spec::{Reference, References, ResourceSpec};
-use crate::resource::validate::{FieldError, check_count, check_list, check_number, invalid, is_token};
+use crate::resource::validate::{
+    FieldError, check_count, check_list, check_number, invalid, is_token,
+};
 
 mod adaptive;
 mod balancing;

@@ -16,8 +16,8 @@ use serde::{Deserialize, Serialize};
 use crate::duration;
 use crate::id::{ResourceName, Revision, ServiceName, Timestamp, serde_as_text};
 use crate::limits;
-use crate::traffic::Rates;
 use crate::resource::validate::{FieldError, invalid};
+use crate::traffic::Rates;
 
 /// How traffic moves to another backend.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

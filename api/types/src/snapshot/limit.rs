@@ -9,8 +9,8 @@ use super::CompiledSource;
 use crate::duration;
 use crate::format::Format;
 use crate::id::{NamespaceOwners, ResourceName};
-use crate::resource::policy::{LimitScope, Unit};
 use crate::quota::WHOLE;
+use crate::resource::policy::{LimitScope, Unit};
 use crate::usage::EndpointUsage;
 
 /// A `policy::RateLimit` with workspaces expanded to namespaces.

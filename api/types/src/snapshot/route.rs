@@ -7,7 +7,9 @@ use serde::{Deserialize, Serialize};
 use crate::duration;
 use crate::format::Format;
 use crate::id::{ClusterName, ServiceName};
-use crate::resource::route::{self, HttpFilter, HttpMatch, HttpRetry, Patterns, SessionPersistence};
+use crate::resource::route::{
+    self, HttpFilter, HttpMatch, HttpRetry, Patterns, SessionPersistence,
+};
 
 /// The routes of one parent service, in order of precedence.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,12 +5,15 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::{CompiledSource, LimitEntry, guardrail_as_policy};
 use crate::duration;
 use crate::format::Format;
 use crate::id::{ClusterName, ResourceName, ServiceName, Timestamp};
-use crate::resource::policy::{AdaptiveConcurrency, Capacity, CircuitBreakerSpec, FixedResponse, ImportanceClass, LimitScope, LoadBalancing, OutlierDetection, RetryBudget};
+use crate::resource::policy::{
+    AdaptiveConcurrency, Capacity, CircuitBreakerSpec, FixedResponse, ImportanceClass, LimitScope,
+    LoadBalancing, OutlierDetection, RetryBudget,
+};
 use crate::resource::route::HeaderMatch;
-use super::{CompiledSource, LimitEntry, guardrail_as_policy};
 
 /// The merged TrafficPolicies and Guardrails of one service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

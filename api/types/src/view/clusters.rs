@@ -9,10 +9,10 @@ use super::changes::ChangeLine;
 use super::services::ServiceRow;
 use super::topology::ClusterLink;
 use super::{Level, LevelCounts};
-use crate::resource::cluster::{ComponentContact, SubscriberStatus};
 use crate::duration;
 use crate::finding::AgentDiagnostics;
 use crate::id::{ClusterName, GatewayName, InstanceId, Revision, Role, TrustDomain};
+use crate::resource::cluster::{ComponentContact, SubscriberStatus};
 use crate::traffic::{Rates, ReportingGap};
 
 /// The query of the cluster list and of a cluster's page.

@@ -9,9 +9,9 @@ use std::time::Instant;
 use bytes::Bytes;
 use rialto_control::liveness::{StreamId, SubscriberKey};
 use rialto_control::traffic::GatewayKey;
-use rialto_types::resource::cluster::trust_domain;
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::{ClusterName, GatewayName, InstanceId, Revision, Role, SpiffeId};
+use rialto_types::resource::cluster::trust_domain;
 use rialto_wire::grpc::bridge_message::Message as ToSubscriber;
 use rialto_wire::grpc::subscriber_message::Message as FromSubscriber;
 use rialto_wire::grpc::{

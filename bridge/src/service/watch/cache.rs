@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Mutex;
 
+use rialto_rest::server::WatchBatch;
 use rialto_types::id::{Namespace, Revision};
 use rialto_types::object::Kind;
-use rialto_rest::server::WatchBatch;
 
 use crate::limits;
 use crate::mutex::lock;

@@ -6,15 +6,15 @@ use std::time::Duration;
 use proptest::prelude::*;
 use rialto_types::id::{ClusterName, Revision, ServiceName};
 use rialto_types::object::{Document, Kind, Resource};
-use rialto_types::report::{ReportChange, ReportedService};
+use rialto_types::report::ReportedService;
 use rialto_types::resource::rollout::RolloutPlan;
 use rialto_types::resource::route::BackendRef;
 use rialto_types::snapshot::HeadlessEndpoint;
 use serde_json::{Value, json};
 
+use super::actions::{put_of, report};
 use super::session::{self, StateFixture};
-use crate::state::command::Put;
-use crate::state::{Action, ApplyResult, Precondition};
+use crate::state::{Action, ApplyResult};
 
 const CLUSTERS: [&str; 3] = ["east", "west", "vms"];
 const NAMES: [&str; 3] = ["a", "b", "c"];
@@ -179,11 +179,6 @@ fn put(kind: Kind, name: &str, spec: Value) -> RandomOp {
     act(put_of(resource.expect("a written kind")))
 }
 
-pub fn put_of(resource: Resource) -> Action {
-    let fresh_issuer = Some(session::issuer(resource.metadata.name.as_str()));
-    Action::Put(Box::new(Put { resource, precondition: Precondition::None, fresh_issuer }))
-}
-
 fn resource(kind: Kind, name: &str, spec: Value) -> (rialto_types::object::Key, Option<Resource>) {
     let namespace = kind.is_namespaced().then(|| json!("n"));
     let metadata = json!({"name": name, "namespace": namespace});
@@ -232,23 +227,4 @@ pub(crate) fn run(session: &mut StateFixture, step: &RandomStep) -> ApplyResult 
         }
     };
     session.apply(action)
-}
-
-pub fn report(
-    cluster: ClusterName,
-    base: Option<u64>,
-    revision: u64,
-    services: BTreeMap<ServiceName, ReportedService>,
-) -> ReportChange {
-    ReportChange {
-        cluster,
-        epoch: 1,
-        base,
-        revision,
-        namespaces: None,
-        gateways: Vec::new(),
-        services,
-        removed: Vec::new(),
-        virtual_ips: None,
-    }
 }

@@ -2,7 +2,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rialto_control::state::{Action, Precondition};
-use rialto_control::testing::random::{put_of, report};
+use rialto_control::testing::actions::{put_of, report};
 use rialto_control::testing::session::{StateFixture, port};
 use rialto_routing::testing::world::parse;
 use rialto_types::api::access_review::{

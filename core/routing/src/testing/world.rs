@@ -44,6 +44,7 @@ pub struct World {
 
 impl World {
     #[expect(clippy::disallowed_methods, reason = "an Instant cannot be made up otherwise")]
+    #[expect(clippy::new_without_default, reason = "it reads the clock")]
     pub fn new() -> Self {
         let start = Instant::now();
         let table = LocalTable {

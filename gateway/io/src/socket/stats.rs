@@ -46,8 +46,8 @@ pub struct TcpStats {
     /// The retransmission timeout, without backoff.
     pub rto: Duration,
     /// Consecutive expiries of the retransmission timer.
-    pub(crate) timeouts: u8,
-    pub(crate) segments_received: u32,
+    pub timeouts: u8,
+    pub segments_received: u32,
     pub segments_sent: u64,
     pub segments_retransmitted: u64,
     /// Includes segments that wait for a lost one, but not mere acknowledgements.

@@ -3,9 +3,9 @@
 use std::io;
 
 use bytes::Buf;
-use rialto_routing::admission::rate::bytes::ByteGrant;
 use rialto_gateway_http::chunks::Chunks;
 use rialto_gateway_http::head::ResponseHead;
+use rialto_routing::admission::rate::bytes::ByteGrant;
 
 use super::ExchangeProgress;
 use crate::http::transport::ChunkSink;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use tokio::time::Instant;
 use rialto_gateway_io::clock;
+use tokio::time::Instant;
 
 use super::{AcceptTimeout, ExchangeError, ExchangeOptions, ExchangeProgress};
 use crate::http::alarm::LazyAlarm;

@@ -9,8 +9,8 @@ use std::pin::pin;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
-use tokio::time::{Instant, sleep_until};
 use rialto_gateway_http::chunks::Chunks;
+use tokio::time::{Instant, sleep_until};
 
 use super::response_body::read_upstream;
 use super::{ExchangeError, ExchangeProgress};

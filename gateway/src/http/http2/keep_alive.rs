@@ -3,8 +3,8 @@
 use std::cell::Cell;
 use std::future::poll_fn;
 
-use tokio::time::{sleep, timeout};
 use rialto_gateway_http::config::Http2Config;
+use tokio::time::{sleep, timeout};
 
 use super::stream::SharedSession;
 

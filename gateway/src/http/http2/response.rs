@@ -6,16 +6,16 @@ use std::io;
 use std::task::Poll;
 
 use bytes::Bytes;
-use tokio::time::Instant;
-use rialto_gateway_http::http2::decode;
-use rialto_gateway_http::http2::error::{ErrorCode, StreamFailure};
-use rialto_gateway_http::http2::session::MessageEnd;
-use rialto_gateway_http::grpc;
 use rialto_gateway_http::chunks::Chunks;
 use rialto_gateway_http::error::CodecError;
 use rialto_gateway_http::frames::FrameEncoder;
+use rialto_gateway_http::grpc;
 use rialto_gateway_http::head::neutral::Flags;
 use rialto_gateway_http::head::{HttpVersion, RequestHead};
+use rialto_gateway_http::http2::decode;
+use rialto_gateway_http::http2::error::{ErrorCode, StreamFailure};
+use rialto_gateway_http::http2::session::MessageEnd;
+use tokio::time::Instant;
 
 use super::stream::Http2Stream;
 use crate::http::exchange::ExchangeOptions;

@@ -2,12 +2,12 @@
 
 use std::io;
 
-use rialto_gateway_http::http2::encode;
-use rialto_gateway_http::http2::error::ErrorCode;
 use rialto_gateway_http::body::{BodyDecoder, BodyOutput};
 use rialto_gateway_http::chunks::Chunks;
 use rialto_gateway_http::error::CodecError;
 use rialto_gateway_http::head::Framing;
+use rialto_gateway_http::http2::encode;
+use rialto_gateway_http::http2::error::ErrorCode;
 
 use super::stream::Http2Stream;
 use crate::http::transport::ChunkSink;

@@ -10,15 +10,15 @@ use std::net::Shutdown;
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 
-use socket2::SockRef;
-use tokio::net::TcpStream;
-use tokio::time::timeout;
 use rialto_gateway_http::http2::error::Violation;
 use rialto_gateway_http::http2::session::Http2Session;
 use rialto_gateway_io::memory::{MemoryBudget, Reservation};
 use rialto_gateway_io::scratch::ScratchBuffer;
 use rialto_gateway_io::socket::poll_send_slices;
 use rialto_gateway_io::socket::tls::{ClientTls, PlainReader};
+use socket2::SockRef;
+use tokio::net::TcpStream;
+use tokio::time::timeout;
 
 use super::stream::SharedSession;
 use crate::limits;

@@ -7,10 +7,10 @@ use std::rc::Rc;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
-use rialto_gateway_http::http2::error::{ErrorCode, StreamFailure};
-use rialto_gateway_http::http2::session::{Http2Session, MessageEnd, StreamKey};
 use rialto_gateway_http::chunks::Chunks;
 use rialto_gateway_http::frames::FrameEncoder;
+use rialto_gateway_http::http2::error::{ErrorCode, StreamFailure};
+use rialto_gateway_http::http2::session::{Http2Session, MessageEnd, StreamKey};
 
 /// Shared by a connection's task and the tasks of its requests.
 pub(super) type SharedSession = Rc<RefCell<Http2Session>>;

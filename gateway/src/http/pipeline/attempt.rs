@@ -5,6 +5,10 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use rialto_gateway_http::error::CodecError;
+use rialto_gateway_io::clock;
+use rialto_gateway_tunnel::header::{NextRequestHeader, StreamMode, StreamRefusal};
+use rialto_gateway_tunnel::pool::OpenedStream;
 use rialto_routing::choose::StickySession;
 use rialto_routing::choose::affinity::AffinityKey;
 use rialto_routing::detect;
@@ -13,10 +17,6 @@ use rialto_routing::failure::retry::AttemptFailure;
 use rialto_types::error::Code;
 use rialto_types::format::Format;
 use tokio::time::Instant;
-use rialto_gateway_io::clock;
-use rialto_gateway_http::error::CodecError;
-use rialto_gateway_tunnel::header::{NextRequestHeader, StreamMode, StreamRefusal};
-use rialto_gateway_tunnel::pool::OpenedStream;
 
 use super::route::RouteResponse;
 use super::{ClientInfo, Outcome, Request};

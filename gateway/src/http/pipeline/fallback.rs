@@ -5,8 +5,8 @@
 
 use std::borrow::Cow;
 
-use rialto_routing::authorize::{Call, Operation};
 use rialto_routing::admission;
+use rialto_routing::authorize::{Call, Operation};
 use rialto_routing::failure::fallback;
 use rialto_types::error::Code;
 use rialto_types::id::ServiceName;

@@ -7,11 +7,11 @@ use std::pin::pin;
 use std::rc::Rc;
 
 use bytes::Bytes;
+use rialto_gateway_http::chunks::Chunks;
+use rialto_gateway_http::head::RequestHead;
 use rialto_routing::choose;
 use rialto_types::snapshot::MirrorEntry;
 use tokio::time::timeout;
-use rialto_gateway_http::chunks::Chunks;
-use rialto_gateway_http::head::RequestHead;
 
 use super::route::headers_for_routes;
 use super::{ClientInfo, Ended, Request, RequestIo, Stage};

@@ -1,12 +1,12 @@
 //! The stage of a service's route: request changes, redirects and CORS preflight responses.
 
 use bytes::Bytes;
-use rialto_routing::choose::{self, HttpRequest, RouteFilters};
-use rialto_types::id::ServiceName;
-use rialto_types::resource::route::{HeaderField, Scheme};
 use rialto_gateway_http::error::CodecError;
 use rialto_gateway_http::head::{RequestHead, reason_phrase};
 use rialto_gateway_http::hop::ClientConnection;
+use rialto_routing::choose::{self, HttpRequest, RouteFilters};
+use rialto_types::id::ServiceName;
+use rialto_types::resource::route::{HeaderField, Scheme};
 
 use super::{ClientInfo, Request, RequestAbort, Stage, Step};
 use crate::http::local_response::format_headers;

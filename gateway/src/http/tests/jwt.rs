@@ -6,6 +6,7 @@ use aws_lc_rs::hmac;
 use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair as _};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use rialto_gateway_http::head::RequestHead;
 use rialto_routing::jwt::{TokenError, VerifiedClaims as _};
 use rialto_types::finding::FindingLevel;
 use rialto_types::id::ClusterName;
@@ -13,7 +14,6 @@ use rialto_types::resource::policy::JwtProvider;
 use rialto_types::snapshot::{Snapshot, SnapshotEntry};
 use rialto_wire::identity;
 use serde_json::{Value, json};
-use rialto_gateway_http::head::RequestHead;
 
 use super::traffic::stated;
 use super::*;

@@ -4,13 +4,13 @@ use std::io;
 use std::time::Duration;
 
 use futures::FutureExt;
+use rialto_gateway_http::chunks::Chunks;
+use rialto_gateway_io::socket::{AckTimer, TcpStats};
 use socket2::SockRef;
 use tokio::io::{AsyncWriteExt, Interest};
 use tokio::net::TcpStream;
 use tokio::net::tcp::WriteHalf;
 use tokio::time::{Instant, timeout};
-use rialto_gateway_http::chunks::Chunks;
-use rialto_gateway_io::socket::{AckTimer, TcpStats};
 
 use crate::http::transport::{ChunkSink, send_all};
 

@@ -1,13 +1,13 @@
 use bytes::Bytes;
+use rialto_gateway_http::chunks::Chunks;
+use rialto_gateway_http::head::RequestHead;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 use tokio::sync::Notify;
-use rialto_gateway_http::chunks::Chunks;
-use rialto_gateway_http::head::RequestHead;
 
-use crate::limits;
 use super::*;
 use crate::http::exchange::RequestLimits;
+use crate::limits;
 
 const GET: &str = "GET / HTTP/1.1\r\nHost: a\r\n\r\n";
 const POST: &str = "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n";

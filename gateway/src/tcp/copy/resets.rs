@@ -10,13 +10,13 @@ use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
+use rialto_gateway_io::scratch::ScratchBuffer;
+use rialto_gateway_io::socket::tls::{ClientTls, PlainReader};
+use rialto_gateway_tunnel::{RecvStream, StreamError};
 use tokio::io::{AsyncWriteExt, Interest};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::time::{Instant, sleep, sleep_until};
-use rialto_gateway_io::scratch::ScratchBuffer;
-use rialto_gateway_io::socket::tls::{ClientTls, PlainReader};
-use rialto_gateway_tunnel::{RecvStream, StreamError};
 
 use super::TcpRelayError;
 use crate::limits;

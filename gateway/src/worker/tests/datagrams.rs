@@ -2,9 +2,9 @@
 
 use std::io;
 
+use rialto_gateway_io::datagrams;
 use serde_json::json;
 use tokio::net::UdpSocket;
-use rialto_gateway_io::datagrams;
 
 use super::*;
 use crate::ingress::{HostAddress, UdpListener as Port};

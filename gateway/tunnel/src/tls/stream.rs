@@ -11,7 +11,7 @@ use super::TlsConnection;
 use crate::{ChunksWritten, ResetCode, StreamError};
 
 #[derive(Debug)]
-pub(crate) struct TlsSendStream {
+pub struct TlsSendStream {
     id: u32,
     connection: Arc<TlsConnection>,
     has_ended: bool,
@@ -60,7 +60,7 @@ impl Drop for TlsSendStream {
 }
 
 #[derive(Debug)]
-pub(crate) struct TlsRecvStream {
+pub struct TlsRecvStream {
     id: u32,
     connection: Arc<TlsConnection>,
 }

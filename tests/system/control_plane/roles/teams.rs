@@ -24,9 +24,9 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
 use super::requests::Request;
-use crate::support::agent::Agent;
-use crate::federation::demo::wait_until;
 use crate::control_plane::rest::{Answer, Bridge};
+use crate::federation::demo::wait_until;
+use crate::support::agent::Agent;
 
 pub(super) const APPLE: &str = "apple";
 pub(super) const ZEBRA: &str = "zebra";

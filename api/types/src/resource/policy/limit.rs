@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{AccessSource, check_selection, is_header_name};
 use crate::format::Format;
-use crate::usage::EndpointUsage;
 use crate::resource::validate::{FieldError, check_duration, check_number, invalid};
+use crate::usage::EndpointUsage;
 use crate::{duration, limits};
 
 /// A rate limit on requests, connections or bytes.

@@ -2,8 +2,8 @@ use serde_json::{Value, json};
 
 use super::{GrpcRouteSpec, HttpRouteSpec};
 use crate::format::Format;
-use crate::snapshot::{RouteEntry, RouteRule, SnapshotEntry};
 use crate::resource::spec::ResourceSpec;
+use crate::snapshot::{RouteEntry, RouteRule, SnapshotEntry};
 
 /// Parses a route with this one rule.
 pub(super) fn route(rule: Value) -> Result<HttpRouteSpec, String> {

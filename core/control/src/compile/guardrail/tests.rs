@@ -226,7 +226,7 @@ fn only_new_features_need_the_new_format() {
     session.run(r#"put Workspace shop {"namespaces": ["shop"]} protection=true"#);
     assert_eq!(session.state.stored_format(), Format::FIRST);
     let protected = session.state.resources(Kind::Workspace).next().expect("stored").clone();
-    assert_eq!(crate::testing::random::put_of(protected).format(), Format::EIGHTH);
+    assert_eq!(crate::testing::actions::put_of(protected).format(), Format::EIGHTH);
     session.run(r#"put Workspace shop {"namespaces": ["shop-*"]}"#);
     assert_eq!(session.state.stored_format(), Format::EIGHTH);
 }

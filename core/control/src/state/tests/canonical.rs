@@ -7,7 +7,7 @@ use rialto_types::id::Timestamp;
 use rialto_types::object::Kind;
 
 use crate::state::{Action, Command, State};
-use crate::testing::random::{put_of, report};
+use crate::testing::actions::{put_of, report};
 
 /// Writes the current objects directly into an empty state, oldest first.
 pub(crate) fn replay(state: &State) -> State {

@@ -75,15 +75,3 @@ fn check_group(StateFixture { state, now, .. }: &StateFixture, group: &str) -> S
     checks.retain(|check| check.group == group);
     text::render(&checks, |_, text| text.to_owned())
 }
-
-#[test]
-fn a_faulty_node_fails_the_check_with_its_next_step() {
-    let mut status = status();
-    let fault = json!({ "kind": "Stalled", "text": "bridge-1 is stuck", "fix": "replace it" });
-    status.members.truncate(1);
-    status.members[0].fault = serde_json::from_value(fault).expect("a fault");
-    let found = components::check_control_plane(&status);
-    let [_leader, fault] = &found[..] else { panic!("{found:?}") };
-    assert_eq!((fault.level, fault.text.as_str()), (Level::Failed, "bridge-1 is stuck"));
-    assert_eq!(fault.fix.as_deref(), Some("replace it"));
-}

@@ -1,9 +1,9 @@
 use std::net::Ipv4Addr;
 use std::pin::pin;
 
-use tokio::net::TcpListener;
 use rialto_gateway_http::config::Http2Config;
 use rialto_gateway_http::http2::session::PeerRole;
+use tokio::net::TcpListener;
 
 use super::*;
 
