@@ -1,4 +1,4 @@
-//! Active health checks: probes endpoints on the schedule of `core::health` and reports changes.
+//! Active health checks: probes endpoints on the schedule of `routing::health` and reports changes.
 //!
 //! One task owns all checks. When too many probes are running, a due probe waits for a free slot
 //! before its timeout starts. An overloaded agent therefore never mistakes its own delay for the

@@ -1,4 +1,4 @@
-//! The views of the web UI. Collects the data of all nodes into one frame, from which `core::view`
+//! The views of the web UI. Collects the data of all nodes into one frame, from which `insight::view`
 //! renders each view.
 //!
 //! ```text

@@ -54,7 +54,7 @@ impl DnsZone {
 }
 
 impl ZoneState {
-    /// The input for `core::answer`; `None` before the first snapshot.
+    /// The input for `routing::answer`; `None` before the first snapshot.
     pub(crate) fn zone_data(&self) -> Option<ZoneData<'_>> {
         let snapshot = self.snapshot.as_deref()?;
         let table = self.table.as_deref();

@@ -1,5 +1,5 @@
 //! The state of an edge gateway, which serves one Gateway's listeners to clients outside the
-//! federation. `core::edge` makes the decisions.
+//! federation. `routing::edge` makes the decisions.
 //!
 //! ```text
 //!   control ─> EdgeView, the workers' FrontendTable

@@ -1,4 +1,4 @@
-//! The REST backends for authorization and API tokens. The rules are in `core::rbac`.
+//! The REST backends for authorization and API tokens. The rules are in `control::rbac`.
 
 use std::sync::Arc;
 

@@ -1,5 +1,5 @@
 //! The REST backend for administration: join tokens, node removal, the admin token, upgrades and
-//! backups. The rules are in `core::members` and `core::upgrade`.
+//! backups. The rules are in `control::members` and `control::upgrade`.
 
 use std::sync::Arc;
 use std::time::Instant;

@@ -1,5 +1,5 @@
 //! The REST backend for plans and rehearsals. It applies a change to a copy of the state and
-//! collects the live data; `core::plan` makes the prediction.
+//! collects the live data; `insight::plan` makes the prediction.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The REST backend for questions about access. The answers are in `core::access_review`.
+//! The REST backend for questions about access. The answers are in `insight::access_review`.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Rotates a CA or the sealing key. The rules are in `core::rotation` and `core::state`.
+//! Rotates a CA or the sealing key. The rules are in `control::rotation` and `control::state`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

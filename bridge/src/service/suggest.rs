@@ -1,4 +1,4 @@
-//! The REST backend for suggestions. The rules are in `core::suggest`.
+//! The REST backend for suggestions. The rules are in `insight::suggest`.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Acquires a permit from `core::admission`, and aborts the call when the permit is revoked.
+//! Acquires a permit from `routing::admission`, and aborts the call when the permit is revoked.
 
 use std::future::poll_fn;
 use std::pin::Pin;

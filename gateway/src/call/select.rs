@@ -1,4 +1,4 @@
-//! Selects the target of an outbound call with `core::choose`, and converts the result to owned
+//! Selects the target of an outbound call with `routing::choose`, and converts the result to owned
 //! types that outlive the tables.
 
 use std::fmt::{self, Write as _};

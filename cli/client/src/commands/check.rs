@@ -1,4 +1,4 @@
-//! `check`: lists problems in groups, with their fixes. The rules are in `core::check`.
+//! `check`: lists problems in groups, with their fixes. The rules are in `insight::check`.
 
 use rialto_insight::check::{CheckInput, CheckedService, StoredObjects, text};
 use rialto_rest::client::{Error, RestClient};

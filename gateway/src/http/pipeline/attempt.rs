@@ -260,7 +260,7 @@ impl<R: ChunkSource, W: ChunkSink> OutboundRequest<'_, '_, '_, '_, R, W> {
         Rc::clone(self.io.pool.insert(self.staged.http.streams.get_or_create(key)))
     }
 
-    /// Separates final results from failures that `core::retry` may retry.
+    /// Separates final results from failures that `routing::failure::retry` may retry.
     fn finish_attempt(
         &self,
         flow: &FlowInfo,
