@@ -342,10 +342,11 @@ impl RaftNode {
         &self.membership
     }
 
-    /// Returns the hard state, with the commit index capped at the end of the durable log.
+    /// Returns the hard state, with the commit index capped at the last entry that is flushed. The
+    /// log on disk may be longer, with entries that a new leader's are about to replace.
     pub(super) fn hard_state(&self) -> HardState {
         let mut hard_state = self.raw.raft.hard_state();
-        hard_state.commit = hard_state.commit.min(self.raw.store().last_position().index);
+        hard_state.commit = hard_state.commit.min(self.raw.raft.raft_log.persisted);
         hard_state
     }
 
