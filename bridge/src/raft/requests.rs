@@ -89,8 +89,9 @@ impl PendingRequests {
         reply: ProposalReply,
     ) {
         let replaced = self.proposals.insert(index, PendingProposal { term, id, reply });
+        // Its entry is gone from this log, but another member may hold it and become leader.
         if let Some(replaced) = replaced {
-            replaced.reply.fail(Error::NotLeader { leader: None });
+            replaced.reply.fail(Error::Timeout);
         }
     }
 
@@ -112,10 +113,10 @@ impl PendingRequests {
             return;
         }
         // Another leader's entry replaced ours, so our later proposals of that term are lost too.
-        // Proposals from a later term are kept.
+        // Proposals from other terms may follow the entry that was applied, and are kept.
         reply.fail(Error::NotLeader { leader });
         let (gone, later) =
-            self.proposals.split_off(&index).into_iter().partition(|(_, it)| it.term <= term);
+            self.proposals.split_off(&index).into_iter().partition(|(_, it)| it.term == term);
         self.proposals.extend::<BTreeMap<_, _>>(later);
         let gone: BTreeMap<u64, PendingProposal> = gone;
         gone.into_values().for_each(|it| it.reply.fail(Error::NotLeader { leader }));
