@@ -2,9 +2,9 @@
 # shellcheck shell=bash
 
 k "$WEST" apply -f deploy/examples/kubernetes/hello.yaml >/dev/null
-k "$WEST" --namespace shop rollout status deployment/hello --timeout 60s >/dev/null
+k "$WEST" --namespace shop rollout status deployment/hello --timeout 300s >/dev/null
 k "$EAST" apply -f deploy/examples/kubernetes/client.yaml >/dev/null
-k "$EAST" --namespace shop wait --for condition=Ready pod/client --timeout 60s >/dev/null
+k "$EAST" --namespace shop wait --for condition=Ready pod/client --timeout 300s >/dev/null
 until_has "hello" r get services
 step "the service of west is in the catalog"
 

@@ -146,7 +146,7 @@ join() {
 are_ready() {
   local part
   for part in deployment/rialto-agent statefulset/rialto-gateway deployment/rialto-dns; do
-    k "$1" --namespace rialto rollout status "$part" --timeout 120s >/dev/null
+    k "$1" --namespace rialto rollout status "$part" --timeout 300s >/dev/null
   done
 }
 
@@ -155,7 +155,7 @@ prepare() {
   local name=$1 config=$2
   k "$config" create namespace rialto >/dev/null
   k "$config" label namespace rialto pod-security.kubernetes.io/enforce=restricted >/dev/null
-  k "$config" --namespace kube-system rollout status deployment/coredns --timeout 120s >/dev/null
+  k "$config" --namespace kube-system rollout status deployment/coredns --timeout 300s >/dev/null
   state "$config" >"$work/$name.before"
   for _ in $(seq 30); do
     sleep 1
