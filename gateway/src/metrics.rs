@@ -108,7 +108,7 @@ pub struct Metrics {
     pub open_flows: Family<SideLabel, Gauge>,
     pub peer_events: Family<PeerEvent, Counter>,
     pub ejections: Counter,
-    pub relayed_bytes: Counter,
+    pub transit_bytes: Counter,
     pub throttled_bytes: Counter,
     pub uninspected_connections: Counter,
     pub udp_evictions: Counter,
@@ -211,7 +211,7 @@ impl Metrics {
         let help = "idle UDP flows closed to make room for new ones";
         registry.register("udp_evictions", help, self.udp_evictions.clone());
         let help = "bytes relayed between gateways of other clusters";
-        registry.register("relayed_bytes", help, self.relayed_bytes.clone());
+        registry.register("transit_bytes", help, self.transit_bytes.clone());
         let help = "endpoints ejected by outlier detection";
         registry.register("ejections", help, self.ejections.clone());
         let failures = self.listener_failures.clone();

@@ -15,6 +15,9 @@ NAMESPACE = "tests"
 # Every connection on loopback comes from this address, unless the client binds another.
 CALLER = {"address": "127.0.0.1", "namespace": NAMESPACE, "account": "client"}
 TUNNEL_PORT = 7443
+ADMIN_PORTS = {"agent": 9902, "gateway": 9903, "dns": 9904, "edge": 9906}
+# The Gateway that a cluster's edge serves.
+GATEWAY = "public"
 
 Json = dict[str, Any]
 
@@ -27,7 +30,8 @@ def write(path: Path, content: object) -> Path:
 
 
 def resource(kind: str, name: str, spec: Json, namespace: str = NAMESPACE) -> Json:
-    group = "gateway.networking.k8s.io/v1" if kind.endswith("Route") else "rialto.dev/v1alpha1"
+    is_gateway_api = kind.endswith("Route") or kind == "Gateway"
+    group = "gateway.networking.k8s.io/v1" if is_gateway_api else "rialto.dev/v1alpha1"
     metadata = {"namespace": namespace, "name": name}
     return {"apiVersion": group, "kind": kind, "metadata": metadata, "spec": spec}
 
@@ -147,13 +151,58 @@ class Federation:
     def join(self, name: str, transport: str, binary: str | None = None) -> Cluster:
         """Starts a cluster whose gateway uses `quic`, `tcp`, or either (`auto`)."""
         cluster = self.declare(name, transport)
-        home = self.directory / name
-        config = write(home / "node.yaml", node_config(cluster, home))
-        command = [binary or self.binary, "node", "--config", str(config)]
-        cluster.pid = self.stack.enter_context(running(command, home / "node.log")).pid
-        for port in (9902, 9903, 9904):
-            wait_for(f"{name} (see {home}/node.log)", partial(cluster.page, port, "/readyz"))
+        self.start_node(cluster, node_config(cluster, self.directory / name), binary)
         return cluster
+
+    def start_node(self, cluster: Cluster, config: Json, binary: str | None = None) -> None:
+        cluster.pid = self.start(cluster, "node", config, binary)
+        for component in config:
+            self.wait_until_ready(cluster, component)
+
+    def start(self, cluster: Cluster, command: str, config: Json, binary: str | None = None) -> int:
+        """Starts `rialto COMMAND` in a cluster, and returns its process ID."""
+        home = self.directory / cluster.name
+        file = write(home / f"{command}.yaml", config)
+        started = running(
+            [binary or self.binary, command, "--config", file], home / f"{command}.log"
+        )
+        return self.stack.enter_context(started).pid
+
+    def wait_until_ready(self, cluster: Cluster, component: str) -> None:
+        what = f"the {component} of {cluster.name} (see {self.directory / cluster.name})"
+        wait_for(what, partial(cluster.page, ADMIN_PORTS[component], "/readyz"))
+
+    def join_with_edge(self, name: str, transport: str) -> Cluster:
+        """Like `join`, for a cluster in which `start_edge` can be called."""
+        cluster = self.declare(name, transport)
+        home = self.directory / name
+        (home / "objects").mkdir()
+        config = node_config(cluster, home)
+        config["agent"]["edge"] = {"objects": str(home / "objects")}
+        self.start_node(cluster, config)
+        return cluster
+
+    def start_edge(self, cluster: Cluster, listeners: list[Json], routes: list[Json]) -> None:
+        """Starts an edge on the cluster's host; the routes' parent is GATEWAY."""
+        home = self.directory / cluster.name
+        spec = {"gatewayClassName": "rialto", "listeners": listeners}
+        objects = [resource("Gateway", GATEWAY, spec), *routes]
+        aside = home / "objects.yaml"
+        aside.write_text("\n---\n".join(json.dumps(it) for it in objects))
+        aside.rename(home / "objects" / aside.name)
+        config = {
+            "id": "edge",
+            "gateway": f"{NAMESPACE}/{GATEWAY}",
+            "dataFolder": str(home / "edge"),
+            "agentSocket": str(home / "agent.sock"),
+            "addresses": [cluster.host],
+            "tunnel": {"carriers": cluster.transport},
+            "admin": f"{cluster.host}:{ADMIN_PORTS['edge']}",
+            "handoverTimeMax": "0s",
+            "drainTimeMax": "1s",
+        }
+        self.start(cluster, "edge", config)
+        self.wait_until_ready(cluster, "edge")
 
     def declare(self, name: str, transport: str) -> Cluster:
         """Creates a Cluster, and a directory with its registry file and join token."""

@@ -160,7 +160,7 @@ async fn relay(
         // Gateways keep asking for a peer that is down, so this is not counted as a refused call.
         Err(refusal) => return peer::refuse(&mut send, &mut recv, refusal).await,
     };
-    let count = |bytes: usize| _ = shared.metrics.relayed_bytes.inc_by(bytes as u64);
+    let count = |bytes: usize| _ = shared.metrics.transit_bytes.inc_by(bytes as u64);
     if let Err(error) = shared.pool.relay((send, recv), to_target, count).await {
         tracing::debug!(%source, %error, "a relayed connection broke");
     }
