@@ -61,8 +61,14 @@ page() {
 }
 [ "$(page)" = "a page by its name" ]
 # `check` may fail, because the container has no upstream resolvers.
-rialto check >/srv/check || true
-grep 'healthy in every cluster' /srv/check
+# A call can succeed before the control plane knows the endpoint's health.
+for _ in $(seq 120); do
+  rialto check >/srv/check || true
+  if grep 'healthy in every cluster' /srv/check; then break; fi
+  sleep 1
+done
+cat /srv/check
+grep -q 'healthy in every cluster' /srv/check
 
 # A package upgrade restarts the running units.
 before="$(systemctl show -P MainPID rialto-node)"
