@@ -1,5 +1,5 @@
-//! The views of the web UI. Collects the data of all nodes into one frame, from which `insight::view`
-//! renders each view.
+//! The views of the web UI. Collects the data of all nodes into one frame, from which
+//! `insight::view` renders each view.
 //!
 //! ```text
 //!  state, liveness of all nodes ──▶ ViewFrame (shared by all requests)

@@ -1,7 +1,7 @@
 //! The vocabulary of role-based access control: who asks, to do what, and where.
 //!
-//! This concerns users of the API. [`crate::resource::policy::AccessPolicySpec`] concerns calls between
-//! workloads.
+//! This concerns users of the API. [`crate::resource::policy::AccessPolicySpec`] concerns calls
+//! between workloads.
 
 use std::fmt;
 use std::str::FromStr;

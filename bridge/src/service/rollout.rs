@@ -1,4 +1,5 @@
-//! Drives rollouts on the leader and serves the rollout API. `control::rollout` makes the decisions.
+//! Drives rollouts on the leader and serves the rollout API. `control::rollout` makes the
+//! decisions.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};

@@ -1,6 +1,7 @@
 //! Answers questions about access, each with its reason.
 //!
-//! - `grants`: what a user may do, and who has a permission, by the rules of [`rialto_control::rbac`]
+//! - `grants`: what a user may do, and who has a permission, by the rules of
+//!   [`rialto_control::rbac`]
 //! - `calls`, `matrix`: who may call a service, by the rules of [`rialto_routing::authorize`]
 //! - `history`: who changed an object
 //!

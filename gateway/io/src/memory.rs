@@ -1,8 +1,8 @@
 //! The gateway's memory budget: one counter to which all workers charge their buffers.
 //!
 //! Code that buffers a flow's bytes, or has granted a peer credit to send some, holds a
-//! [`Reservation`] of that size. `rialto_transport::memory` decides how large a buffer may become. A
-//! charge never fails and never waits, so every flow can always make progress with a minimum
+//! [`Reservation`] of that size. `rialto_transport::memory` decides how large a buffer may become.
+//! A charge never fails and never waits, so every flow can always make progress with a minimum
 //! buffer.
 
 use std::fmt;

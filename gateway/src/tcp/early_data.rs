@@ -1,7 +1,7 @@
 //! Sends a client's first bytes before the destination gateway has accepted its connection.
 //!
-//! `rialto_transport::early_data` decides which bytes those are. They are only peeked, and stay in the
-//! client's socket until the acceptance, so the next attempt finds them there.
+//! `rialto_transport::early_data` decides which bytes those are. They are only peeked, and stay in
+//! the client's socket until the acceptance, so the next attempt finds them there.
 
 use std::cell::Cell;
 use std::io;

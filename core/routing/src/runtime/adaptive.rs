@@ -1,4 +1,5 @@
-//! The state of a service's adaptive concurrency limit. Its rules are in [`crate::admission::adapt`].
+//! The state of a service's adaptive concurrency limit. Its rules are in
+//! [`crate::admission::adapt`].
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
