@@ -128,10 +128,14 @@ pub fn recheck(
 pub fn admit_fallback(
     view: GatewayView<'_>,
     call: &Call<'_>,
+    charge: RateLimitCharge,
     now: Instant,
 ) -> Result<(), Rejection> {
     check_access(view.snapshot, call)?;
-    rate::acquire(view, call, now, || Ok(()))
+    match charge {
+        RateLimitCharge::Due => rate::acquire(view, call, now, || Ok(())),
+        RateLimitCharge::Paid => Ok(()),
+    }
 }
 
 /// Runs only the authorization stage. Used for calls that a policy covers although they reach no

@@ -53,6 +53,8 @@ pub(crate) struct Outbound<'a> {
     /// The call's own timeout, in addition to the route's.
     pub(crate) timeout: Option<Duration>,
     pub(crate) retries: Retries<'a>,
+    /// Whether this gateway has charged the call to the rate limits of its current backend.
+    pub(crate) rate_charge: RateLimitCharge,
 }
 
 /// The retry state and deadline that an attempt needs.
@@ -78,7 +80,6 @@ struct OutboundState {
     deadline: Option<Instant>,
     /// Reused while attempts stay in the local cluster.
     admitted: Option<CheckedPermit>,
-    rate_charge: RateLimitCharge,
     /// The error for the caller if no other target is left.
     last_error: Option<Rejection>,
 }
@@ -94,8 +95,16 @@ pub(crate) async fn run_flow<P: PeerProtocol>(
     grant.inspect(|grant| grant.on_start(flow));
     let timeout = (query.flow.transport() == Transport::Tcp).then_some(limits::FLOW_OPEN_TIME_MAX);
     let retries = Retries::new(RetryKind::Flow, query.draw);
-    let mut outbound =
-        Outbound { shared, flow, query, request: None, routed_by: None, timeout, retries };
+    let mut outbound = Outbound {
+        shared,
+        flow,
+        query,
+        request: None,
+        routed_by: None,
+        timeout,
+        retries,
+        rate_charge: RateLimitCharge::Due,
+    };
     let running = pin!(outbound.run(protocol));
     let Some(grant) = grant else { return running.await };
     // The grant may be older than the client's handshake, so the first check is due now.
@@ -108,12 +117,7 @@ impl Outbound<'_> {
         &mut self,
         protocol: &mut P,
     ) -> Result<P::Done, CallAbort> {
-        let mut state = OutboundState {
-            deadline: None,
-            admitted: None,
-            rate_charge: RateLimitCharge::Due,
-            last_error: None,
-        };
+        let mut state = OutboundState { deadline: None, admitted: None, last_error: None };
         let _call = self.shared.begin_call(self.query.service);
         let mut is_first = true;
         loop {
@@ -176,7 +180,7 @@ impl Outbound<'_> {
                 if self.flow.backend.as_ref() != Some(&chosen.backend) {
                     // A permit is valid for one backend only.
                     state.admitted = None;
-                    state.rate_charge = RateLimitCharge::Due;
+                    self.rate_charge = RateLimitCharge::Due;
                     self.flow.backend = Some(chosen.backend.clone());
                 }
                 self.flow.route.clone_from(&chosen.route);
@@ -261,7 +265,7 @@ impl Outbound<'_> {
     /// Acquires a permit unless the call has one. Returns `true` if the call was queued, in which
     /// case the target must be chosen again.
     async fn admit_or_queue(
-        &self,
+        &mut self,
         protocol: &mut impl CallProtocol,
         state: &mut OutboundState,
     ) -> Result<bool, CallAbort> {
@@ -270,9 +274,9 @@ impl Outbound<'_> {
         }
         let call = &as_call(self.flow, self.request);
         let request = self.admission_request(call);
-        let served_by = ServedBy::Endpoint(state.rate_charge);
+        let served_by = ServedBy::Endpoint(self.rate_charge);
         let admitted = request.admit(protocol, self.flow, served_by, state.deadline).await?;
-        state.rate_charge = RateLimitCharge::Paid;
+        self.rate_charge = RateLimitCharge::Paid;
         Ok(state.admitted.insert(admitted).has_waited)
     }
 

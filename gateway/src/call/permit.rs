@@ -47,7 +47,7 @@ impl From<Rejection> for Revocation {
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum ServedBy {
     Endpoint(RateLimitCharge),
-    Fallback,
+    Fallback(RateLimitCharge),
 }
 
 /// A permit, with the snapshot under which it was last checked.
@@ -87,8 +87,10 @@ impl AdmissionRequest<'_> {
                 ServedBy::Endpoint(charge) => {
                     admission::admit(it.view(), call, transport, charge, now)
                 }
-                ServedBy::Fallback => admission::admit_fallback(it.view(), call, now)
-                    .map_or_else(Admission::Refused, |()| Admission::Permit(Permit::default())),
+                ServedBy::Fallback(charge) => {
+                    admission::admit_fallback(it.view(), call, charge, now)
+                        .map_or_else(Admission::Refused, |()| Admission::Permit(Permit::default()))
+                }
             });
             // Read before any wait, so that an export removed during the wait is noticed.
             let checked_version = shared.tables.snapshots.count();

@@ -19,6 +19,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use rialto_gateway_http::error::CodecError;
 use rialto_gateway_http::head::RequestHead;
+use rialto_routing::admission::RateLimitCharge;
 use rialto_routing::choose::{self, HttpRequest, RouteFilters};
 use rialto_routing::failure::retry::{Retries, RetryKind};
 use rialto_types::id::{EndpointName, ServiceName};
@@ -266,6 +267,7 @@ impl<'a> Request<'a> {
             routed_by: Some(tables),
             timeout: head.grpc_timeout().into_iter().chain(self.timeout).min(),
             retries: Retries::new(self.retry_kind(), draw),
+            rate_charge: RateLimitCharge::Due,
         };
         let of_route = route.and_then(|it| it.attempt_timeout());
         let mut sending = OutboundRequest {
@@ -276,12 +278,13 @@ impl<'a> Request<'a> {
             io: &mut *io,
         };
         let sent = outbound.run(&mut sending).await;
+        let rate_charge = outbound.rate_charge;
         let mut outcome = sent.unwrap_or_else(|abort| Err(RequestAbort::from_abort(abort, flow)));
         if downstream.endpoint.is_none()
             && !self.is_copy
             && let Err(RequestAbort::Local(error)) = outcome
         {
-            outcome = Box::pin(sending.fall_back(error, view, flow)).await;
+            outcome = Box::pin(sending.fall_back(error, view, rate_charge, flow)).await;
         }
         io.request.consume_unread().await;
         outcome

@@ -5,7 +5,7 @@
 
 use std::borrow::Cow;
 
-use rialto_routing::admission;
+use rialto_routing::admission::{self, RateLimitCharge};
 use rialto_routing::authorize::{Call, Operation};
 use rialto_routing::failure::fallback;
 use rialto_types::error::Code;
@@ -53,6 +53,7 @@ impl<R: ChunkSource, W: ChunkSink> OutboundRequest<'_, '_, '_, '_, R, W> {
         &mut self,
         error: LocalResponse,
         view: RequestView<'_>,
+        rate_charge: RateLimitCharge,
         flow: &mut FlowInfo,
     ) -> Outcome {
         let original = self.staged;
@@ -71,7 +72,8 @@ impl<R: ChunkSource, W: ChunkSink> OutboundRequest<'_, '_, '_, '_, R, W> {
         let call = &Call { caller: &flow.caller.clone(), operation, headers: Some(view.headers) };
         let admitted =
             AdmissionRequest { shared, call, transport: Transport::Tcp, token: view.token };
-        if let Err(abort) = admitted.admit(self, flow, ServedBy::Fallback, None).await {
+        if let Err(abort) = admitted.admit(self, flow, ServedBy::Fallback(rate_charge), None).await
+        {
             return Err(RequestAbort::from_abort(abort, flow));
         }
         let stage = match entry {

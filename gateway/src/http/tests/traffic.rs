@@ -219,20 +219,28 @@ async fn a_static_fallback_response_is_sent_when_no_endpoint_is_available() {
 }
 
 #[tokio::test]
-async fn a_static_fallback_response_counts_towards_the_rate_limit() {
+async fn a_static_fallback_response_counts_towards_the_rate_limit_once() {
     local(async {
-        let (server, _gate) = slow_server().await;
-        let traffic = json!({
-            "fallback": stated(json!({ "answer": { "status": 200 } })),
-            "limits": stated(json!([{ "requests": 1, "per": "1h", "burst": 1 }])),
-        });
-        let mut world = world("west", &server, traffic).await;
-        world.unserve("west");
-        world.apply();
-        let mut client = Client::of(&world).await;
-        for status in [200, 429] {
-            client.send(GET).await;
-            assert_eq!(client.response().await.0, status);
+        // Bound but not listening, so it refuses connections.
+        let socket = tokio::net::TcpSocket::new_v4().expect("a socket");
+        socket.bind(([127, 0, 0, 1], 0).into()).expect("a port");
+        for has_local_endpoint in [false, true] {
+            let (server, _gate) = slow_server().await;
+            let traffic = json!({
+                "fallback": stated(json!({ "answer": { "status": 200 } })),
+                "limits": stated(json!([{ "requests": 1, "per": "1h", "burst": 1 }])),
+            });
+            let mut world = world("east", &server, traffic).await;
+            match has_local_endpoint {
+                true => world.serve_at("east", &[socket.local_addr().expect("bound")]),
+                false => world.unserve("east"),
+            }
+            world.apply();
+            let mut client = Client::of(&world).await;
+            for status in [200, 429] {
+                client.send(GET).await;
+                assert_eq!(client.response().await.0, status, "{has_local_endpoint}");
+            }
         }
     })
     .await;
