@@ -303,7 +303,8 @@ fn revocation(loss: RouteLoss) -> Revocation {
         RouteLoss::Withdrawn => Duration::ZERO,
     };
     let text = "no route of the Gateway leads to the call's backend any more";
-    Revocation { rejection: Rejection::new(Code::RouteUnmatched, "revoked", text), grace }
+    // Not 404, which would say that the backend never got the request.
+    Revocation { rejection: Rejection::new(Code::RouteWithoutBackend, "revoked", text), grace }
 }
 
 /// The `reason` metric label for a request or connection that the router refuses.

@@ -60,7 +60,7 @@ pub(crate) use cors::requested_method;
 pub use filters::{RouteFilters, preflight_headers, route_filters};
 pub use mirror::mirror_snapshot;
 pub use route::pins_sessions;
-pub(crate) use route::{choose_weighted, first_match};
+pub(crate) use route::{choose_weighted, first_match, matches};
 pub use session::{ServedBy, StickySession};
 pub use trace::{DecisionTrace, NoTrace, Stage};
 

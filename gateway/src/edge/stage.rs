@@ -7,6 +7,7 @@ use std::time::Duration;
 use rialto_routing::choose::{self, CallError, RouteFilters};
 use rialto_routing::edge::{self, Destination, EdgeAction, RequestDecision};
 use rialto_routing::failure::refusal::Rejection;
+use rialto_types::edge::ListenerProtocol;
 use rialto_types::error::Code;
 use rialto_types::resource::route::{HeaderField, Scheme};
 
@@ -75,7 +76,8 @@ impl Stage for EdgeClient {
         let http = http_request(&head, &headers);
         let backend = Destination { service, port };
         let router = &EdgeView::of(tables).router;
-        router.recheck_request(self.connection(), host, http, backend).map_err(revocation)
+        let protocol = if self.is_tls { ListenerProtocol::Https } else { ListenerProtocol::Http };
+        router.recheck_request(self.connection(), protocol, host, http, backend).map_err(revocation)
     }
 
     fn on_end(&self, _: &Request<'_>, ended: &mut Ended<'_>) {

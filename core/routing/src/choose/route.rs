@@ -224,6 +224,11 @@ pub(crate) fn first_match<'a, R: Borrow<RouteRule> + 'a, T: DecisionTrace>(
     Ok(None)
 }
 
+/// Whether the flow meets the rule's conditions, whatever the other rules are.
+pub(crate) fn matches(rule: &RouteRule, flow: &FlowKind<'_>) -> bool {
+    mismatch(rule, flow, PathComparison::AsSent).is_none()
+}
+
 /// Rejects a request that would match a different rule after a server has normalized it. Otherwise
 /// `/public/../admin` would pass a route that serves only `/public`.
 fn check_unambiguous<'a>(

@@ -7,7 +7,6 @@
 mod index;
 
 use std::collections::BTreeMap;
-use std::iter;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -84,7 +83,7 @@ pub enum EdgeAction<'a> {
 /// Why a table no longer sends an open call to its backend.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RouteLoss {
-    /// The rule that matches it leads to other backends, all of them valid.
+    /// The rules that match it lead to other backends, all of them valid.
     Replaced,
     /// Its listener or route is gone, or a reference is no longer valid or permitted.
     Withdrawn,
@@ -221,21 +220,22 @@ impl EdgeRouter {
 
     /// Checks an open request against a newer table. It may continue while any rule that matches it
     /// names its backend, whatever that rule's precedence and the backend's weight.
+    /// `protocol` is that of the listener which accepted the request.
     pub fn recheck_request(
         &self,
         connection: EdgeConnection<'_>,
+        protocol: ListenerProtocol,
         host: &str,
         http: HttpRequest<'_>,
         backend: Destination<'_>,
     ) -> Result<(), RouteLoss> {
+        // By the host alone: a new listener for the server name is no reason to end the call.
         let name = hostname::canonical(host);
-        let at = self.listener_for_request(connection, &name).map_err(|_| RouteLoss::Withdrawn)?;
-        let candidates = self.hosts[at].matching(&name).flat_map(|it| it.candidates(http.path));
-        let matching = candidates.filter_map(|index| {
-            let rule = iter::once(&*self.rules[index]);
-            choose::first_match(rule, &FlowKind::Http(http), &host, &mut NoTrace).ok()?
-        });
-        find_backend(matching, backend)
+        let at = self.listener_index(connection, &name);
+        let at = at.filter(|at| self.table.listeners[*at].protocol == protocol);
+        let hosts = self.hosts[at.ok_or(RouteLoss::Withdrawn)?].matching(&name);
+        let rules = hosts.flat_map(|it| it.candidates(http.path)).map(|index| &*self.rules[index]);
+        find_backend(rules.filter(|it| choose::matches(&it.rule, &FlowKind::Http(http))), backend)
     }
 
     /// Like [`Self::recheck_request`], for a connection or UDP flow.
@@ -349,7 +349,7 @@ fn choose_backend<'a, T: DecisionTrace>(
     Some(chosen)
 }
 
-/// `matching` is in order of precedence.
+/// An invalid backend of any matching rule may be the wanted one, whose permission is gone.
 fn find_backend<'a>(
     matching: impl Iterator<Item = &'a PreparedRule>,
     wanted: Destination<'_>,
@@ -360,7 +360,8 @@ fn find_backend<'a>(
             return Ok(());
         }
         let is_valid = !backends.is_empty() && backends.iter().all(|it| it.target.is_ok());
-        loss.get_or_insert(if is_valid { RouteLoss::Replaced } else { RouteLoss::Withdrawn });
+        loss =
+            if is_valid { loss.or(Some(RouteLoss::Replaced)) } else { Some(RouteLoss::Withdrawn) };
     }
     Err(loss.unwrap_or(RouteLoss::Withdrawn))
 }

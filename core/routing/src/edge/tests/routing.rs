@@ -1,3 +1,4 @@
+use rialto_types::edge::ListenerProtocol::{Http, Https};
 use std::collections::BTreeMap;
 
 use rialto_types::edge::RouteKind;
@@ -329,6 +330,7 @@ fn an_open_call_continues_while_a_matching_rule_names_its_backend() {
             (vec![json!([other])], true, Err(Replaced)),
             (vec![json!([web(1)])], false, Err(Withdrawn)),
             (vec![json!([web(0), other])], false, Err(Withdrawn)),
+            (vec![json!([other]), json!([web(1)])], false, Err(Withdrawn)),
             (vec![], true, Err(Withdrawn)),
         ] {
             let mut cluster =
@@ -346,7 +348,7 @@ fn an_open_call_continues_while_a_matching_rule_names_its_backend() {
             let router = cluster.router();
             let http = HttpRequest::new("GET", "/", None, &[]);
             let recheck = |on| match kind.is_http() {
-                true => router.recheck_request(on, "a", http, backend),
+                true => router.recheck_request(on, Http, "a", http, backend),
                 false => router.recheck_connection(on, backend),
             };
             assert_eq!(recheck(tcp(80, None)), expected, "{protocol} {routes:?}");
@@ -356,12 +358,36 @@ fn an_open_call_continues_while_a_matching_rule_names_its_backend() {
 }
 
 #[test]
+fn an_open_request_needs_a_listener_of_its_protocol_for_its_host() {
+    let name = service("infra/v2").to_local();
+    let backend = Destination { service: &name, port: 8080 };
+    let router = nested_listeners("HTTPS", &terminate());
+    // The server name has a listener of its own, so a new request would be misdirected.
+    let connection = tcp(80, Some("foo.example.com"));
+    let http = HttpRequest::new("GET", "/v2", None, &[]);
+    for (protocol, expected) in [(Https, Ok(())), (Http, Err(RouteLoss::Withdrawn))] {
+        let result = router.recheck_request(connection, protocol, "a.example.com", http, backend);
+        assert_eq!(result, expected, "{protocol:?}");
+    }
+}
+
+#[test]
+fn a_method_override_within_one_rule_keeps_a_request_open() {
+    let name = service("infra/v1").to_local();
+    let backend = Destination { service: &name, port: 8080 };
+    let matches = json!([{ "method": "POST" }, { "method": "PATCH" }]);
+    let router = with_rules(json!([{ "matches": matches, "backendRefs": to("v1") }]));
+    let http = HttpRequest::new("POST", "/", None, &[("x-http-method-override", b"PATCH")]);
+    assert_eq!(router.recheck_request(tcp(80, None), Http, "a", http, backend), Ok(()));
+}
+
+#[test]
 fn a_rule_for_other_requests_keeps_no_request_open() {
     let name = service("infra/v1").to_local();
     let backend = Destination { service: &name, port: 8080 };
     let router = with_rules(json!([{ "matches": [{ "method": "PUT" }], "backendRefs": to("v1") }]));
     for (method, expected) in [("PUT", Ok(())), ("GET", Err(RouteLoss::Withdrawn))] {
         let http = HttpRequest::new(method, "/", None, &[]);
-        assert_eq!(router.recheck_request(tcp(80, None), "a", http, backend), expected);
+        assert_eq!(router.recheck_request(tcp(80, None), Http, "a", http, backend), expected);
     }
 }
