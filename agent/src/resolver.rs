@@ -111,14 +111,16 @@ impl Resolver {
         let text = tokio::fs::read(&self.resolv_conf).await.unwrap_or_default();
         let (servers, config) = parse_resolv_conf(&text);
         let servers = if self.name_servers.is_empty() { &servers } else { &self.name_servers };
+        // Configured servers, such as Consul's, may not serve the search domains. A name without a
+        // dot exists only in one of them, so there a refusal is a failure.
+        let may_refuse = !self.name_servers.is_empty() && name.contains('.');
         for candidate in search_list(name, &config) {
             let queries = kinds.iter().map(|kind| query_in_order(servers, &candidate, *kind));
             let mut found = Vec::new();
             for result in futures::future::join_all(queries).await {
                 match result {
                     Ok(records) => found.extend(records),
-                    // Configured servers, such as Consul's, may not serve the search domains.
-                    Err(ResolveError::Code(_, REFUSED)) if candidate != name => {}
+                    Err(ResolveError::Code(_, REFUSED)) if may_refuse && candidate != name => {}
                     Err(error) if error != ResolveError::NotFound && found.is_empty() => {
                         return Err(error);
                     }

@@ -1,6 +1,8 @@
 //! Keeps endpoints' names resolved: again when their TTL ends, and as they were if DNS fails.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -75,10 +77,12 @@ impl NameWatcher {
         let mut due: Vec<_> = due.collect();
         due.sort_by_key(|(_, due)| **due);
         let free = limits::LOOKUPS_CONCURRENT_MAX.saturating_sub(self.running.len());
+        let targets = LazyCell::new(|| srv_targets(&self.names));
         for (lookup, due) in due.into_iter().take(free) {
             *due = None;
+            let query = absolute_if_target(lookup, &targets);
             let (resolver, lookup) = (self.resolver.clone(), lookup.clone());
-            self.running.spawn(async move { (lookup.clone(), resolve(&resolver, &lookup).await) });
+            self.running.spawn(async move { (lookup, resolve(&resolver, &query).await) });
         }
         let has_room = self.running.len() < limits::LOOKUPS_CONCURRENT_MAX;
         self.due.values().flatten().min().copied().filter(|_| has_room)
@@ -110,6 +114,23 @@ impl NameWatcher {
     }
 }
 
+fn srv_targets(names: &Names) -> BTreeSet<&str> {
+    names.values().flat_map(|it| &it.targets).map(|it| it.target.as_str()).collect()
+}
+
+/// An SRV record's target is absolute, but is stored without its final dot. With a search domain,
+/// a wildcard there could answer in its place.
+fn absolute_if_target(lookup: &Lookup, targets: &BTreeSet<&str>) -> Lookup {
+    match lookup {
+        Lookup::Host(name)
+            if targets.contains(name.as_str()) && name.parse::<IpAddr>().is_err() =>
+        {
+            Lookup::Host(format!("{name}."))
+        }
+        Lookup::Host(_) | Lookup::Srv(_) => lookup.clone(),
+    }
+}
+
 async fn resolve(resolver: &Resolver, lookup: &Lookup) -> LookupResult {
     Ok(match lookup {
         Lookup::Host(name) => {
@@ -122,3 +143,6 @@ async fn resolve(resolver: &Resolver, lookup: &Lookup) -> LookupResult {
         }
     })
 }
+
+#[cfg(test)]
+mod tests;

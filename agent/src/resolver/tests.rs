@@ -27,7 +27,9 @@ fn respond(query: &[u8], is_udp: bool) -> Vec<u8> {
             vec![RData::CNAME(CNAME(Name::from_ascii("both.test.").expect("a name")))]
         }
         ("flaky.other.test.", _) => fail(ResponseCode::ServFail),
-        ("refused.test." | "gone.consul.other.test.", _) => fail(ResponseCode::Refused),
+        ("refused.test." | "refused.other.test." | "gone.consul.other.test.", _) => {
+            fail(ResponseCode::Refused)
+        }
         ("odd.test.", _) => fail(ResponseCode::Unknown(12)),
         ("large.test.", RecordType::A) if !is_udp => (1..=200).map(a).collect(),
         ("large.test.", _) => Vec::new(),
@@ -97,6 +99,7 @@ async fn a_missing_name_differs_from_a_failure() {
         ("broken.test", "SERVFAIL"),
         ("flaky", "SERVFAIL"),
         ("refused.test", "REFUSED"),
+        ("refused", "REFUSED"),
         ("odd.test", "response code 12"),
     ] {
         let failed = resolver.lookup_host(name).await.expect_err(name).to_string();
