@@ -23,12 +23,8 @@ pub(crate) struct BridgeAdmin {
     pub(crate) serves_tls: bool,
 }
 
-impl Admin for BridgeAdmin {
-    fn identity(&self) -> Option<Identity> {
-        Some(self.node.members.identity().clone())
-    }
-
-    fn pending(&self) -> Vec<String> {
+impl BridgeAdmin {
+    fn pending_for_start(&self) -> Vec<String> {
         let status = self.node.raft.status().borrow().clone();
         let mut pending = Vec::new();
         if status.leader.is_none() {
@@ -40,7 +36,6 @@ impl Admin for BridgeAdmin {
         if status.lag > limits::RAFT_PROMOTE_LAG_MAX {
             pending.push(format!("{} entries from the leader", status.lag));
         }
-        pending.extend(self.node.members.awaited_repair());
         if self.node.store.read().federation().is_none() {
             pending.push("the federation's state".to_string());
         }
@@ -50,11 +45,22 @@ impl Admin for BridgeAdmin {
         }
         pending
     }
+}
 
+impl Admin for BridgeAdmin {
+    fn identity(&self) -> Option<Identity> {
+        Some(self.node.members.identity().clone())
+    }
+
+    fn pending(&self) -> Vec<String> {
+        self.pending_for_start().into_iter().chain(self.node.members.awaited_repair()).collect()
+    }
+
+    /// Ignores faults: a StatefulSet replaces no pod while another one is not ready.
     fn pending_without_peers(&self) -> Vec<String> {
         let is_alone = self.node.raft.status().borrow().leader.is_none()
             && self.started.elapsed() >= limits::QUORUM_WAIT;
-        if is_alone { Vec::new() } else { self.pending() }
+        if is_alone { Vec::new() } else { self.pending_for_start() }
     }
 
     fn anchor_proof(&self, nonce: &str) -> Option<AnchorProof> {

@@ -72,10 +72,14 @@ pub fn check_removal(members: &[MemberStatus], removed: &InstanceId) -> Result<(
     }
 }
 
-/// A diverged node may be stalled too, so neither can be relied on to store the next entry.
+/// Whether a node can be relied on to store the next entry. A diverged one can, unless it lags.
 fn counts_for_quorum(member: &MemberStatus) -> bool {
-    let fault = member.fault.as_ref().filter(|fault| fault.kind != MemberFaultKind::Disputed);
-    member.state == ContactState::Connected && fault.is_none()
+    let is_stuck = member.fault.as_ref().is_some_and(|fault| match fault.kind {
+        MemberFaultKind::Stalled => true,
+        MemberFaultKind::Diverged => member.lag.is_some_and(|lag| lag > 0),
+        MemberFaultKind::Disputed => false,
+    });
+    member.state == ContactState::Connected && !is_stuck
 }
 
 /// How many entries a reachable node is behind, if its users would notice.

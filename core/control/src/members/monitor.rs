@@ -123,8 +123,8 @@ fn mismatch(kind: MemberFaultKind, member: &Member, rivals: &[&Member], index: u
     let fix = if kind == MemberFaultKind::Diverged {
         replacement(member)
     } else {
-        "start or upgrade the other nodes, whose state decides; if there is none, compare \
-         `rialto replay` of the data directories, and replace the node that is wrong"
+        "compare `rialto replay` of the data directories, and replace the node that is wrong; add \
+         no node before that, because it would copy the leader's state and side with it"
             .into()
     };
     MemberFault { kind, text, fix }

@@ -120,3 +120,13 @@ fn a_stalled_node_does_not_count_for_the_quorum_and_does_not_blame_it() {
     members[0].role = MemberRole::Leader;
     assert_eq!(read_timeout_problem(&members[2].id, &members).detail, "c is stuck");
 }
+
+#[test]
+fn a_lost_node_can_be_removed_while_a_diverged_one_keeps_up() {
+    let mut members = members("a b! c?");
+    members[2].fault.as_mut().expect("faulty").kind = MemberFaultKind::Diverged;
+    for (lag, is_allowed) in [(0, true), (1, false)] {
+        members[2].lag = Some(lag);
+        assert_eq!(check_removal(&members, &members[1].id).is_ok(), is_allowed, "lag {lag}");
+    }
+}
