@@ -50,8 +50,11 @@ class Protocol:
 class Call:
     """Sends a first token at once. Unless it is `complete`, the call stays open for more."""
 
-    def __init__(self, protocol: Protocol, address: Address, *, complete: bool) -> None:
+    def __init__(
+        self, protocol: Protocol, address: Address, *, complete: bool, host: str = "service"
+    ) -> None:
         self.protocol = protocol
+        self.host = host
         self.token = new_token()
         self.h2 = H2Connection()
         kind = socket.SOCK_DGRAM if protocol.wire == "udp" else socket.SOCK_STREAM
@@ -69,13 +72,13 @@ class Call:
         headers = [*protocol.headers, ("x-token", self.token.decode())]
         if protocol.wire == "http2":
             target = [(":method", protocol.method), (":path", protocol.path)]
-            origin = [(":scheme", "http"), (":authority", "service")]
+            origin = [(":scheme", "http"), (":authority", self.host)]
             self.h2.initiate_connection()
             self.h2.send_headers(1, [*target, *origin, *headers], end_stream=complete)
             return self.h2.data_to_send()
         if protocol.wire == "http1" and not complete:
             headers.append(("transfer-encoding", "chunked"))
-        lines = [f"{protocol.method} {protocol.path} HTTP/1.1", "host: service"]
+        lines = [f"{protocol.method} {protocol.path} HTTP/1.1", f"host: {self.host}"]
         lines += [f"{name}: {value}" for name, value in headers]
         return "\r\n".join([*lines, "", ""]).encode()
 

@@ -1,5 +1,7 @@
 """Every policy against every protocol and every way in: nothing passes that should not."""
 
+import json
+import os
 import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing, contextmanager
@@ -9,11 +11,12 @@ from datetime import datetime, timedelta, timezone
 import pytest
 
 from clients.probes import Call, Protocol
-from clients.testbed import Testbed, case
-from clients.ways import PROTOCOLS, Way, Ways, policy
-from harness.federation import Json
+from clients.ways import EDGES, PROTOCOLS, Way, Ways, policy
+from harness.federation import ADMIN_PORTS, GATEWAY, Federation, Json
+from harness.processes import wait_for
 
 CLIENT = "spiffe://*/ns/tests/sa/client"
+EDGE = f"spiffe://*/ns/tests/gateway/{GATEWAY}"
 SOMEBODY_ELSE = "spiffe://*/ns/tests/sa/other"
 # How long a gateway may take to close what a new policy forbids.
 CLOSING_SECONDS = 10
@@ -33,19 +36,22 @@ def to(**requests: list[str]) -> Json:
 
 # Each forbids every call of the probes, except those of the listed callers.
 ACCESS: dict[str, tuple[Json, set[str]]] = {
-    "deny-identity": (access("DENY", from_(identities=[CLIENT])), set()),
+    "deny-identity": (access("DENY", from_(identities=[CLIENT])), EDGES),
+    "deny-edge": (access("DENY", from_(identities=[EDGE])), {"local", "quic", "tcp", "relay"}),
     "deny-path": (access("DENY", to(paths=["/admin/*"])), set()),
     "deny-method": (access("DENY", to(methods=["DELETE", "POST", "GET"])), set()),
     "deny-everybody": (access("DENY", {}), set()),
-    "deny-clusters": (access("DENY", from_(clusters=["home", "by-tcp"])), {"quic"}),
+    "deny-clusters": (access("DENY", from_(clusters=["home", "by-tcp"])), {"quic", "relay"}),
+    # A relay does not lend its own cluster to the calls that it carries.
+    "allow-the-relay": (access("ALLOW", from_(clusters=["by-quic"])), {"quic"}),
     "allow-nobody": (access("ALLOW"), set()),
     "allow-other-identity": (access("ALLOW", from_(identities=[SOMEBODY_ELSE])), set()),
     "allow-other-workspace": (access("ALLOW", from_(workspaces=["other"])), set()),
     "allow-other-path": (access("ALLOW", to(paths=["/public/*"])), set()),
     "allow-other-method": (access("ALLOW", to(methods=["PUT"])), set()),
+    # A cluster's edge is not among its workloads in an ALLOW rule.
     "allow-one-cluster": (access("ALLOW", from_(clusters=["by-tcp"])), {"tcp"}),
 }
-IN_THE_GATE = ["deny-identity", "deny-path"]
 
 
 @dataclass
@@ -89,8 +95,9 @@ LIMITS = {
 
 
 @pytest.fixture(scope="module")
-def ways(testbed: Testbed) -> Ways:
-    return Ways(testbed)
+def ways(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Ways]:
+    with ExitStack() as stack:
+        yield Ways(Federation(stack, tmp_path_factory.mktemp("ways"), os.environ["RIALTO"], 60))
 
 
 @pytest.fixture(scope="module")
@@ -122,14 +129,19 @@ def assert_none(found: list[Way], what: str) -> None:
 def test_every_way_is_open_without_a_policy(ways: Ways, working: list[Way]) -> None:
     # A route may refuse a path that can be read in two ways.
     expected = [
-        way for way in ways.all if way.protocol.name != "dot-segments" or way.entry == "name"
+        way
+        for way in ways.all
+        if way.protocol.name != "dot-segments" or (way.entry == "name" and way.caller not in EDGES)
     ]
     assert_none([way for way in expected if way not in working], "no call passes")
     for caller in ways.testbed.callers:
         caller.assert_transport(ways.testbed.home)
+    relayed = json.loads(ways.relayed.page(ADMIN_PORTS["gateway"], "/debug/snapshot"))
+    connections = [it for it in relayed["worker"]["connections"] if it["peer"] == "home/gateway"]
+    assert {it["relay"] for it in connections} == {"by-quic"}
 
 
-@pytest.mark.parametrize("name", [case(name, slow=name not in IN_THE_GATE) for name in ACCESS])
+@pytest.mark.parametrize("name", ACCESS)
 def test_access_policy(ways: Ways, working: list[Way], name: str) -> None:
     spec, allowed = ACCESS[name]
     with applied(ways, "AccessPolicy", spec, working):
@@ -139,7 +151,6 @@ def test_access_policy(ways: Ways, working: list[Way], name: str) -> None:
     assert_none(blocked, "allowed calls do not pass")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "rule",
     [from_(identities=[]), from_(clusters=[]), {"from": []}, {"to": []}, to(paths=[])],
@@ -159,7 +170,7 @@ def test_an_empty_list_allows_nobody(ways: Ways, working: list[Way], rule: Json)
         assert_none(ways.passing(working), "forbidden calls pass")
 
 
-@pytest.mark.parametrize("name", [case(name, slow=name != "deny-identity") for name in ACCESS])
+@pytest.mark.parametrize("name", ACCESS)
 def test_access_policy_ends_open_calls(ways: Ways, working: list[Way], name: str) -> None:
     spec, allowed = ACCESS[name]
     # A request is mirrored only once it is complete.
@@ -175,7 +186,7 @@ def test_access_policy_ends_open_calls(ways: Ways, working: list[Way], name: str
 
 
 def hold(stack: ExitStack, way: Way) -> Call:
-    call = stack.enter_context(closing(Call(way.protocol, way.address, complete=False)))
+    call = stack.enter_context(closing(way.start(complete=False)))
     if way.protocol.wire == "websocket":
         call.wait_for_response()
     return call
@@ -192,10 +203,11 @@ def until(ways: Ways, calls: dict[Way, Call], *, arriving: bool) -> list[Way]:
     return left
 
 
-@pytest.mark.parametrize("name", [case(name, slow=name != "rate-limit") for name in LIMITS])
+@pytest.mark.parametrize("name", LIMITS)
 def test_limit(ways: Ways, working: list[Way], name: str) -> None:
     limit = LIMITS[name]
-    chosen = [way for way in working if limit.applies_to(way.protocol)]
+    # An edge calls its own cluster's endpoints directly, and so has an allowance of its own.
+    chosen = [it for it in working if limit.applies_to(it.protocol) and it.caller != "local-edge"]
     # Local callers use the allowance up: some limits keep a part of it for them.
     first = [way for way in chosen if (way.caller, way.entry) == ("local", "name")]
     with applied(ways, "TrafficPolicy", limit.spec, chosen), ExitStack() as stack:
@@ -214,7 +226,6 @@ def test_limit(ways: Ways, working: list[Way], name: str) -> None:
     assert_none([way for way in first if counts[way] == 0], "no call passes within the limit")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("fault", [{"abort": 503}, {"reset": True}], ids=str)
 def test_fault_injection(ways: Ways, working: list[Way], fault: Json) -> None:
     end = (datetime.now(timezone.utc) + timedelta(minutes=10)).strftime("%Y-%m-%dT%H:%M:%SZ")
@@ -223,7 +234,6 @@ def test_fault_injection(ways: Ways, working: list[Way], fault: Json) -> None:
         assert_none(ways.passing(chosen), "calls escape the fault")
 
 
-@pytest.mark.slow
 def test_a_removed_export_ends_calls_from_other_clusters(ways: Ways, working: list[Way]) -> None:
     home = ways.testbed.home
     chosen = [way for way in working if way.caller != "local" and way.protocol in PROTOCOLS[:6]]
@@ -236,6 +246,9 @@ def test_a_removed_export_ends_calls_from_other_clusters(ways: Ways, working: li
             target["export"] = False
             stack.callback(target.update, export=True)
         home.publish()
+        # Unlike `apply`, `publish` does not wait until the gateways have the change.
+        by_name = [way for way in chosen if way.entry == "name"]
+        wait_for("new calls to be refused", lambda: not ways.passing(by_name))
         still_open = until(ways, calls, arriving=False)
         passing = ways.passing(chosen)
     assert_none(passing, "new calls pass")

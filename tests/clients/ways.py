@@ -6,10 +6,14 @@ from dataclasses import dataclass
 
 from clients.probes import Call, Protocol, Recorder
 from clients.testbed import SERVER_HOST, Testbed
-from harness.federation import Json, reference, resource
-from harness.processes import Address, wait_for
+from harness.federation import GATEWAY, Cluster, Federation, Json, node_config, reference, resource
+from harness.processes import Address, output_of, wait_for
 
 PORT = 900
+# An edge's HTTP listener; its TCP and UDP listeners have the ports after it.
+EDGE_PORT = 8000
+# The edge of the endpoints' own cluster, and that of another cluster.
+EDGES = {"local-edge", "remote-edge"}
 GRPC = (("content-type", "application/grpc"), ("te", "trailers"))
 WEBSOCKET = (
     *(("connection", "upgrade"), ("upgrade", "websocket"), ("sec-websocket-version", "13")),
@@ -39,12 +43,18 @@ PROTOCOLS = [
 @dataclass(frozen=True)
 class Way:
     protocol: Protocol
-    # `local`, or the transport by which the caller's gateway reaches the endpoint's.
+    # `local`, one of EDGES, or how the caller's gateway reaches the endpoint's: `quic`, `tcp` or
+    # `relay`.
     caller: str
     # `name` if the caller dials the target itself; else what leads there from the dialled service.
     entry: str
     target: str
     address: Address
+    # An edge selects the route by it.
+    host: str = "service"
+
+    def start(self, *, complete: bool) -> Call:
+        return Call(self.protocol, self.address, complete=complete, host=self.host)
 
 
 class Ways:
@@ -54,8 +64,12 @@ class Ways:
     The `open` targets get no policy. Their calls show that gateways have worked off what was sent.
     """
 
-    def __init__(self, testbed: Testbed) -> None:
-        self.testbed = testbed
+    def __init__(self, federation: Federation) -> None:
+        home = federation.join_with_edge("home", "auto")
+        by_quic = federation.join("by-quic", "quic")
+        by_tcp = federation.join_with_edge("by-tcp", "tcp")
+        self.relayed = join_by_relay(federation, by_quic, home)
+        self.testbed = testbed = Testbed(federation, home, [by_quic, by_tcp])
         self.recorder = Recorder(Address(SERVER_HOST, PORT))
         self.rules: list[Json] = []
         self.dialled: list[tuple[Protocol, str, str, str]] = []
@@ -72,7 +86,7 @@ class Ways:
         for protocol in (PROTOCOLS[0], PROTOCOLS[5]):
             self.add_target(protocol, f"open-{protocol.name}")
         testbed.home.publish()
-        callers = {"local": testbed.home} | {it.transport: it for it in testbed.callers}
+        callers = {"local": home, "quic": by_quic, "tcp": by_tcp, "relay": self.relayed}
         services = [service for *_, service in self.dialled]
         hosts = {name: cluster.resolve(services) for name, cluster in callers.items()}
         ways = [
@@ -80,7 +94,8 @@ class Ways:
             for name in callers
             for protocol, entry, target, service in self.dialled
         ]
-        testbed.federation.apply(self.rules)
+        federation.apply(self.rules)
+        ways += self.add_edge("local-edge", home) + self.add_edge("remote-edge", by_tcp)
         self.open = [way for way in ways if way.target.startswith("open-")]
         self.all = [way for way in ways if way not in self.open]
 
@@ -104,12 +119,35 @@ class Ways:
             elif entry == "mirror":
                 self.rules.append(mirror(service, target))
 
+    def add_edge(self, caller: str, cluster: Cluster) -> list[Way]:
+        """Starts an edge with a route to each dialled service."""
+        listeners: list[Json] = [{"name": "http", "port": EDGE_PORT, "protocol": "HTTP"}]
+        routes, ways = [], []
+        for protocol, entry, target, service in self.dialled:
+            listener = listeners[0]
+            if not protocol.has_requests:
+                port = EDGE_PORT + len(listeners)
+                listener = {"name": service, "port": port, "protocol": protocol.wire.upper()}
+                listeners.append(listener)
+            host = f"{service}.example.com"
+            spec: Json = {
+                "parentRefs": [{"name": GATEWAY, "sectionName": listener["name"]}],
+                "rules": [{"backendRefs": [reference(service) | {"port": PORT}]}],
+            }
+            if protocol.has_requests:
+                spec["hostnames"] = [host]
+            routes.append(resource(route_kind(protocol), service, spec))
+            address = Address(cluster.host, listener["port"])
+            ways.append(Way(protocol, caller, entry, target, address, host))
+        self.testbed.federation.start_edge(cluster, listeners, routes)
+        return ways
+
     def arrived(self, token: bytes) -> bool:
         return token in self.recorder.tokens
 
     def call(self, ways: Iterable[Way]) -> dict[Way, bytes]:
         """Makes one complete call by each way, and returns the tokens."""
-        calls = {way: Call(way.protocol, way.address, complete=True) for way in ways}
+        calls = {way: way.start(complete=True) for way in ways}
         for call in calls.values():
             call.wait_for_response()
         for call in calls.values():
@@ -142,16 +180,31 @@ class Ways:
         return ways
 
 
+def join_by_relay(federation: Federation, relay: Cluster, home: Cluster) -> Cluster:
+    """Starts a cluster whose packets to and from `home` are dropped, so that it needs the relay."""
+    federation.apply([relay.resource(relay=True)])
+    cluster = federation.declare("by-relay", "quic")
+    rule = f"ip saddr . ip daddr {{ {cluster.host} . {home.host}, {home.host} . {cluster.host} }}"
+    chain = f"chain input {{ type filter hook input priority 0; {rule} drop; }}"
+    output_of(["nft", "-f", "-"], f"table ip relayed {{\n{chain}\n}}\n")
+    federation.stack.callback(output_of, ["nft", "delete", "table", "ip", "relayed"])
+    federation.start_node(cluster, node_config(cluster, federation.directory / cluster.name))
+    return cluster
+
+
 def policy(kind: str, service: str, spec: Json) -> Json:
     return resource(kind, service, {"targetRefs": [reference(service)]} | spec)
 
 
-def route(protocol: Protocol, service: str, backend: str) -> Json:
-    kind = {"tcp": "TCPRoute", "udp": "UDPRoute", "grpc": "GRPCRoute"}.get(protocol.port)
-    rule = {"backendRefs": [reference(backend)]}
-    return resource(
-        kind or "HTTPRoute", service, {"parentRefs": [reference(service)], "rules": [rule]}
+def route_kind(protocol: Protocol) -> str:
+    return {"tcp": "TCPRoute", "udp": "UDPRoute", "grpc": "GRPCRoute"}.get(
+        protocol.port, "HTTPRoute"
     )
+
+
+def route(protocol: Protocol, service: str, backend: str) -> Json:
+    spec = {"parentRefs": [reference(service)], "rules": [{"backendRefs": [reference(backend)]}]}
+    return resource(route_kind(protocol), service, spec)
 
 
 def mirror(service: str, target: str) -> Json:
