@@ -2,7 +2,6 @@
 
 use std::io;
 
-use socket2::{SockFilter, SockRef};
 use tokio::net::TcpListener;
 
 /// Makes the kernel drop new SYNs, while queued connections can still be accepted. A client that
@@ -16,7 +15,10 @@ pub fn stop_accepting(listener: &TcpListener) {
 
 /// Attaches a BPF filter that drops SYN segments. The filter sees each segment from its TCP header
 /// on.
+#[cfg(target_os = "linux")]
 fn drop_syn_segments(listener: &TcpListener) -> io::Result<()> {
+    use socket2::{SockFilter, SockRef};
+
     const LOAD_BYTE: u16 = 0x30;
     const JUMP_IF_SET: u16 = 0x45;
     const RETURN: u16 = 0x06;
@@ -28,6 +30,11 @@ fn drop_syn_segments(listener: &TcpListener) -> io::Result<()> {
         SockFilter::new(RETURN, 0, 0, 0),
         SockFilter::new(RETURN, 0, 0, u32::MAX),
     ])
+}
+
+#[cfg(not(target_os = "linux"))]
+fn drop_syn_segments(_: &TcpListener) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
 }
 
 #[cfg(test)]

@@ -10,7 +10,6 @@ use http::Method;
 use http::uri::PathAndQuery;
 use prost::Message;
 use rialto_types::error::Chain;
-use socket2::SockRef;
 use tokio::net::TcpStream;
 use tonic::client::Grpc;
 use tonic::codec::CompressionEncoding;
@@ -135,8 +134,14 @@ fn channel(collector: &OtlpCollector) -> Result<Channel, web::Error> {
 }
 
 /// gRPC servers close connections that ping often, so let the kernel detect a dead peer.
+#[cfg(target_os = "linux")]
 fn detect_dead_peer(stream: &TcpStream) -> std::io::Result<()> {
-    SockRef::from(stream).set_tcp_user_timeout(Some(limits::OTLP_RETRY_TIME_MAX))
+    socket2::SockRef::from(stream).set_tcp_user_timeout(Some(limits::OTLP_RETRY_TIME_MAX))
+}
+
+#[cfg(not(target_os = "linux"))]
+fn detect_dead_peer(_: &TcpStream) -> std::io::Result<()> {
+    Err(std::io::ErrorKind::Unsupported.into())
 }
 
 async fn post<R: Message + Default>(
