@@ -8,6 +8,7 @@ use rialto_client::print;
 use crate::{demo, probe, register, replay, restore, serve};
 
 #[derive(Debug, clap::Subcommand)]
+#[expect(clippy::large_enum_variant, reason = "a process has one")]
 pub enum MachineCommand {
     #[command(flatten)]
     Serve(serve::ServerCommand),

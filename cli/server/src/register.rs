@@ -60,7 +60,7 @@ Examples:
 }
 
 #[derive(Debug, clap::Args)]
-pub(crate) struct InstanceArguments {
+pub struct InstanceArguments {
     /// The service
     #[arg(value_name = "NAMESPACE/NAME")]
     service: ServiceName,

@@ -16,7 +16,6 @@ use rialto_types::object::{Kind, Resource, Spec};
 use rialto_types::resource::cluster::trust_domain;
 use rialto_types::snapshot::{ClusterEntry, FailoverEntry, SnapshotEntry};
 
-use crate::limits;
 use crate::state::catalog::merge::Definition;
 use crate::state::{ClusterView, Reference, State};
 

@@ -138,7 +138,7 @@ pub struct State {
 
 /// The revision and the time at which a command is applied.
 #[derive(Debug, Clone, Copy)]
-pub struct ApplyContext {
+struct ApplyContext {
     revision: Revision,
     /// The state's monotonic clock, used for object ages and address quarantine.
     now: Timestamp,
@@ -149,7 +149,7 @@ pub struct ApplyContext {
 
 /// What a command handler changed, for `commit` to record.
 #[derive(Debug)]
-pub struct Effect {
+struct Effect {
     success: Success,
     /// One line for the history.
     summary: String,

@@ -63,7 +63,7 @@ pub struct TunnelConnection(ByTransport<Arc<quic::QuicConnection>, Arc<tls::TlsC
 
 /// A connection or stream half of either transport.
 #[derive(Debug, Clone)]
-pub enum ByTransport<Q, T> {
+enum ByTransport<Q, T> {
     Quic(Q),
     Tls(T),
 }

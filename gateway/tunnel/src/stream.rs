@@ -42,7 +42,7 @@ pub struct SendStream {
 type SendInner = ByTransport<quic::QuicSendStream, tls::TlsSendStream>;
 
 impl SendStream {
-    pub fn new(inner: SendInner, load: &Arc<ConnectionLoad>) -> Self {
+    pub(crate) fn new(inner: SendInner, load: &Arc<ConnectionLoad>) -> Self {
         let bulk = BulkDetector::new(Instant::now());
         Self {
             inner,
@@ -180,7 +180,7 @@ pub struct RecvStream {
 type RecvInner = ByTransport<quic::QuicRecvStream, tls::TlsRecvStream>;
 
 impl RecvStream {
-    pub fn new(inner: RecvInner, load: &Arc<ConnectionLoad>) -> Self {
+    pub(crate) fn new(inner: RecvInner, load: &Arc<ConnectionLoad>) -> Self {
         Self {
             migration: None,
             inner,

@@ -14,6 +14,8 @@ const WORLD: &[&str] = &[
     "hyper", "reqwest",
 ];
 
+type Names = &'static [&'static str];
+
 const CORE: &[&str] = &["core/transport", "core/routing", "core/control", "core/insight"];
 /// What gateways and DNS proxies are built on: neither the replicated state nor the REST API.
 const DATA_PLANE: &[&str] = &["core/transport", "core/routing", "api/wire"];
@@ -24,7 +26,7 @@ const APIS: &[&str] = &["api/wire", "api/rest"];
 /// Each package's directory, the packages other than `api/types` that it may reach through normal
 /// dependencies, and the libraries that it must not reach. A library's name also covers all that
 /// begin with it and a hyphen.
-const PACKAGES: &[(&str, &[&[&str]], &[&str])] = &[
+const PACKAGES: &[(&str, &[Names], Names)] = &[
     ("api/types", &[], WORLD),
     ("core/transport", &[], WORLD),
     ("core/routing", &[&["core/transport"]], WORLD),

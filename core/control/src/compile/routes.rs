@@ -17,8 +17,7 @@ use rialto_types::id::{Namespace, ServiceName};
 use rialto_types::map::Map;
 use rialto_types::object::{Key, Kind, Resource, Spec};
 use rialto_types::resource::route::{
-    BackendRef, Fraction, HttpFilter, HttpMatch, HttpRouteSpec, HttpRule, HttpTimeouts, ParentRef,
-    PathMatchKind,
+    BackendRef, Fraction, HttpFilter, HttpRouteSpec, HttpRule, ParentRef,
 };
 use rialto_types::resource::service::{AppProtocol, ServicePort};
 use rialto_types::snapshot::{MirrorEntry, RouteEntry, RouteRule, SessionSecret, WeightedBackend};

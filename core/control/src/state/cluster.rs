@@ -140,7 +140,7 @@ impl State {
         (moved, kept)
     }
 
-    pub fn set_drained(
+    pub(super) fn set_drained(
         &mut self,
         cluster: &ClusterName,
         drained: bool,

@@ -13,7 +13,7 @@ use super::kinds::KindRules;
 use super::{ApplyContext, ApplyError, Effect, OWNER, ObjectWrite, Precondition, State, Success};
 
 impl State {
-    pub fn put(&mut self, put: Put, at: ApplyContext) -> Result<Effect, ApplyError> {
+    pub(super) fn put(&mut self, put: Put, at: ApplyContext) -> Result<Effect, ApplyError> {
         self.check_not_stated(&put.resource.key())?;
         self.put_as(put, OWNER, at)
     }
@@ -55,7 +55,7 @@ impl State {
         Ok(effect)
     }
 
-    pub fn delete(
+    pub(super) fn delete(
         &mut self,
         key: &Key,
         precondition: Precondition,

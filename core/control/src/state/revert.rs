@@ -17,7 +17,7 @@ use super::{Action, ApplyContext, ApplyError, Effect, Precondition, State, Succe
 impl State {
     /// Clusters are reverted but never created or deleted, because the history has no CA keys. Join
     /// tokens are skipped, so that a used token cannot become valid again.
-    pub fn revert(&mut self, to: Revision, at: ApplyContext) -> Result<Effect, ApplyError> {
+    pub(super) fn revert(&mut self, to: Revision, at: ApplyContext) -> Result<Effect, ApplyError> {
         self.revert_matching(to, |_| true, at)
     }
 
@@ -218,7 +218,7 @@ impl State {
 }
 
 impl Effect {
-    pub fn merge(&mut self, other: Effect) {
+    pub(super) fn merge(&mut self, other: Effect) {
         self.changes.extend(other.changes);
         self.touched.extend(other.touched);
         self.services.extend(other.services);

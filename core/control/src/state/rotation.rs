@@ -132,7 +132,7 @@ impl State {
         Err(ApplyError::Rotation { reason, hint: "run the command again" })
     }
 
-    pub fn rotate_ca(
+    pub(super) fn rotate_ca(
         &mut self,
         cluster: Option<&ClusterName>,
         order: RotationAction,
@@ -154,7 +154,7 @@ impl State {
         Ok(effect)
     }
 
-    pub fn reseal_ca_keys(&mut self, reseal: Reseal) -> Result<Effect, ApplyError> {
+    pub(super) fn reseal_ca_keys(&mut self, reseal: Reseal) -> Result<Effect, ApplyError> {
         let changed = |what: &str| ApplyError::Rotation {
             reason: format!("{what} changed while the sealing key was being replaced"),
             hint: "run the command again",

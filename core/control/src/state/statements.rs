@@ -42,7 +42,7 @@ pub(super) struct Statements {
 /// Everything that is stated under one key.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct StatedObject {
+struct StatedObject {
     key: Key,
     claims: Map<ClusterName, Claim>,
     /// The versions of an AccessPolicy that were in effect when their cluster, grant or CRD was

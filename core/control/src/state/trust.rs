@@ -147,7 +147,7 @@ impl State {
         Ok(spec)
     }
 
-    pub fn bootstrap(
+    pub(super) fn bootstrap(
         &mut self,
         bootstrap: Bootstrap,
         at: ApplyContext,
@@ -220,7 +220,7 @@ impl State {
         Ok(Effect::new(Success::Accepted, summary).audited())
     }
 
-    pub fn remove_member(&mut self, name: InstanceId) -> Result<Effect, ApplyError> {
+    pub(super) fn remove_member(&mut self, name: InstanceId) -> Result<Effect, ApplyError> {
         let current = self.members.values().find(|current| current.name == name);
         let raft_id = current.ok_or(ApplyError::MemberUnknown { name: name.clone() })?.raft_id;
         self.members.remove(&raft_id);
@@ -242,7 +242,7 @@ impl State {
         Effect::new(Success::Accepted, summary).audited()
     }
 
-    pub fn create_token(
+    pub(super) fn create_token(
         &mut self,
         name: ResourceName,
         spec: JoinTokenSpec,
@@ -292,7 +292,7 @@ impl State {
         Ok(effect)
     }
 
-    pub fn redeem_token(
+    pub(super) fn redeem_token(
         &mut self,
         redeem: RedeemToken,
         at: ApplyContext,

@@ -16,7 +16,7 @@ impl State {
         if self.agreed == Format::CURRENT { self.agreed } else { self.agreed.max(self.format()) }
     }
 
-    pub fn finish_upgrade(&mut self, format: Format) -> Effect {
+    pub(super) fn finish_upgrade(&mut self, format: Format) -> Effect {
         if format <= self.agreed {
             return Effect::new(Success::Accepted, String::new());
         }

@@ -24,8 +24,8 @@ pub(crate) const GOAWAY: u8 = 7;
 pub(crate) const WINDOW_UPDATE: u8 = 8;
 pub(crate) const CONTINUATION: u8 = 9;
 
-pub(crate) mod flag {
-    pub(crate) const ACK: u8 = 0x01;
+pub mod flag {
+    pub const ACK: u8 = 0x01;
     pub(crate) const END_STREAM: u8 = 0x01;
     pub(crate) const END_HEADERS: u8 = 0x04;
     pub(crate) const PADDED: u8 = 0x08;

@@ -17,7 +17,7 @@ use crate::limits;
 use crate::{ChunksWritten, ResetCode, StreamError};
 
 #[derive(Debug)]
-pub struct QuicSendStream {
+pub(crate) struct QuicSendStream {
     id: StreamId,
     connection: Arc<QuicConnection>,
     ended: bool,
@@ -163,7 +163,7 @@ impl Drop for QuicSendStream {
 }
 
 #[derive(Debug)]
-pub struct QuicRecvStream {
+pub(crate) struct QuicRecvStream {
     id: StreamId,
     connection: Arc<QuicConnection>,
     /// Boxed, because every request moves a stream, also on the other transport.

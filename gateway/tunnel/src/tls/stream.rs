@@ -11,7 +11,7 @@ use super::TlsConnection;
 use crate::{ChunksWritten, ResetCode, StreamError};
 
 #[derive(Debug)]
-pub struct TlsSendStream {
+pub(crate) struct TlsSendStream {
     id: u32,
     connection: Arc<TlsConnection>,
     has_ended: bool,
@@ -60,7 +60,7 @@ impl Drop for TlsSendStream {
 }
 
 #[derive(Debug)]
-pub struct TlsRecvStream {
+pub(crate) struct TlsRecvStream {
     id: u32,
     connection: Arc<TlsConnection>,
 }

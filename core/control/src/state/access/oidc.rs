@@ -41,7 +41,7 @@ impl State {
         self.oidc_sessions.get(id)
     }
 
-    pub(crate) fn change_oidc_session(
+    pub(in crate::state) fn change_oidc_session(
         &mut self,
         id: String,
         change: OidcSessionChange,

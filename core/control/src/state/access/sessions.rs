@@ -103,7 +103,7 @@ impl State {
         self.oidc_sessions.contains_key(id) || lists.any(|list| list.sessions.contains_key(id))
     }
 
-    pub(crate) fn revoke_session(
+    pub(in crate::state) fn revoke_session(
         &mut self,
         actor: &str,
         id: String,

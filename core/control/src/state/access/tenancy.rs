@@ -46,7 +46,7 @@ pub(crate) fn built_in_permissions(role: BuiltInRole) -> Arc<BTreeSet<Permission
 }
 
 impl State {
-    pub fn create_api_token(
+    pub(in crate::state) fn create_api_token(
         &mut self,
         name: ResourceName,
         spec: ApiTokenSpec,

@@ -83,7 +83,7 @@ impl State {
     }
 
     /// Marks the services whose status lists other Guardrails than before, for watches.
-    pub(crate) fn mark_guardrails_changed(
+    pub(in crate::state) fn mark_guardrails_changed(
         &self,
         before: Option<AppliedGuardrails>,
         effect: &mut Effect,

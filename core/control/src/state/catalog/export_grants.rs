@@ -98,7 +98,11 @@ impl State {
     }
 
     /// Marks the services that gained or lost a cluster, and warns of the exports that end.
-    pub(crate) fn mark_grants_changed(&self, before: Option<Ungranted>, effect: &mut Effect) {
+    pub(in crate::state) fn mark_grants_changed(
+        &self,
+        before: Option<Ungranted>,
+        effect: &mut Effect,
+    ) {
         let Some(before) = before else { return };
         let mut ended: BTreeMap<&ClusterName, Vec<&ServiceName>> = BTreeMap::new();
         let after = self.ungranted();

@@ -132,7 +132,7 @@ impl State {
         })
     }
 
-    pub fn request_imports(
+    pub(in crate::state) fn request_imports(
         &mut self,
         cluster: &ClusterName,
         mut services: Vec<ServiceName>,
@@ -147,7 +147,11 @@ impl State {
         imports_changed(added.unwrap_or_default())
     }
 
-    pub(crate) fn expire_imports(&mut self, cluster: &ClusterName, now: Timestamp) -> Effect {
+    pub(in crate::state) fn expire_imports(
+        &mut self,
+        cluster: &ClusterName,
+        now: Timestamp,
+    ) -> Effect {
         let idle: Vec<ServiceName> = self.idle_imports(cluster, now).cloned().collect();
         if let Some(requested) = self.requested.get_mut(cluster) {
             idle.iter().for_each(|service| drop(requested.remove(service)));
@@ -163,7 +167,7 @@ impl State {
 
     /// Call after a write. A running cluster that begins to import on request keeps its imports
     /// until they expire, because its callers may have resolved them.
-    pub(crate) fn apply_import_settings(
+    pub(in crate::state) fn apply_import_settings(
         &mut self,
         key: &Key,
         before: Option<&ImportSettings>,

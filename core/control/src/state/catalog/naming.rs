@@ -73,7 +73,11 @@ impl State {
     }
 
     /// Marks the services whose names or exports depend on a changed object.
-    pub(crate) fn mark_names_changed(&self, services: Vec<ServiceName>, effect: &mut Effect) {
+    pub(in crate::state) fn mark_names_changed(
+        &self,
+        services: Vec<ServiceName>,
+        effect: &mut Effect,
+    ) {
         for service in services.into_iter().filter(|service| self.has_service(service)) {
             effect.touched.insert(service_key(service.clone()));
             effect.services.insert(service);

@@ -26,7 +26,7 @@ struct ResolvedReport {
 }
 
 impl State {
-    pub(crate) fn apply_report(
+    pub(in crate::state) fn apply_report(
         &mut self,
         report: ReportChange,
         at: ApplyContext,

@@ -49,7 +49,7 @@ impl State {
         recent.map(|(member, _)| member)
     }
 
-    pub(crate) fn adopt_addresses(
+    pub(in crate::state) fn adopt_addresses(
         &mut self,
         cluster: &ClusterName,
         addresses: &AssignedAddresses,

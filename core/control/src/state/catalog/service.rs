@@ -284,7 +284,7 @@ impl State {
     }
 
     /// If `key` is a ServiceExport, marks the service of the same name as changed.
-    pub(crate) fn mark_export_changed(&self, key: &Key, effect: &mut Effect) {
+    pub(in crate::state) fn mark_export_changed(&self, key: &Key, effect: &mut Effect) {
         let (Kind::ServiceExport, Some(namespace)) = (key.kind, &key.namespace) else { return };
         let service = ServiceName::new(namespace.clone(), key.name.clone());
         if self.holders.contains_key(&service) {

@@ -30,7 +30,7 @@ type NamedEndpoints = BTreeMap<EndpointName, Option<Timestamp>>;
 
 impl State {
     /// Updates the records of the changed services, and of those with an expired endpoint.
-    pub(crate) fn reconcile_stateful(&mut self, effect: &mut Effect, now: Timestamp) {
+    pub(in crate::state) fn reconcile_stateful(&mut self, effect: &mut Effect, now: Timestamp) {
         let expired = self.stateful.iter().filter(|(_, record)| {
             record.endpoints.values().any(|absent_since| is_expired(*absent_since, now))
         });

@@ -43,7 +43,7 @@ impl State {
     }
 
     /// Replaces an object that a user wrote with what the clusters state, in one revision.
-    pub fn release(
+    pub(in crate::state) fn release(
         &mut self,
         key: &Key,
         precondition: Precondition,

@@ -12,15 +12,15 @@ use crate::state::{ApplyContext, Effect, State, Success};
 
 /// A spec that takes part in the merge.
 #[derive(Debug, Clone, Copy)]
-pub struct SpecVersion<'a> {
-    pub cluster: &'a ClusterName,
-    pub spec: &'a Spec,
-    pub origin: VersionOrigin,
+pub(super) struct SpecVersion<'a> {
+    pub(super) cluster: &'a ClusterName,
+    pub(super) spec: &'a Spec,
+    pub(super) origin: VersionOrigin,
     since: Revision,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum VersionOrigin {
+pub(super) enum VersionOrigin {
     Connected,
     Silent,
     Orphan,
@@ -28,7 +28,7 @@ pub enum VersionOrigin {
 
 impl State {
     /// Stores the record, and makes the object agree with it unless a user wrote that object.
-    pub fn resolve(&mut self, mut record: StatedObject, at: ApplyContext) -> Effect {
+    pub(super) fn resolve(&mut self, mut record: StatedObject, at: ApplyContext) -> Effect {
         if !self.is_user_written(&record.key) {
             return self.put_in_force(record, at);
         }
@@ -109,7 +109,7 @@ impl State {
 impl StatedObject {
     /// The versions that count. The denial of a claim that never was valid does not, if a valid
     /// version protects all its targets: that is then the last good spec.
-    pub fn versions(&self, silent: &BTreeSet<ClusterName>) -> Vec<SpecVersion<'_>> {
+    pub(super) fn versions(&self, silent: &BTreeSet<ClusterName>) -> Vec<SpecVersion<'_>> {
         let mut versions = self.all_versions(silent);
         let is_denial = |it: &SpecVersion<'_>| {
             it.origin != VersionOrigin::Orphan

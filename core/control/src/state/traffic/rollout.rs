@@ -207,7 +207,7 @@ impl State {
         Ok(())
     }
 
-    pub fn begin_rollout(
+    pub(in crate::state) fn begin_rollout(
         &mut self,
         parent: &ServiceName,
         to: BackendRef,
@@ -261,7 +261,7 @@ impl State {
         Ok(())
     }
 
-    pub(crate) fn transition_rollout(
+    pub(in crate::state) fn transition_rollout(
         &mut self,
         parent: &ServiceName,
         began: Revision,
