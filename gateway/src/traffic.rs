@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 
 use rialto_gateway_tunnel::ConnectionId;
 use rialto_gateway_tunnel::pool::{ConnectionReport, PeerId};
-use rialto_routing::failure::outcome::Outcome;
+use rialto_routing::outcome::Outcome;
 use rialto_types::error::Code;
 use rialto_types::id::{ClusterName, ServiceName, SpiffeId};
 use rialto_types::traffic::{

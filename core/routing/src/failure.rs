@@ -1,8 +1,7 @@
-//! What happens when a call fails, and how its end is counted.
+//! What happens when a call fails or is refused, and how it is made to fail.
 
 pub mod budget;
 pub mod fallback;
 pub mod fault;
-pub mod outcome;
 pub mod refusal;
 pub mod retry;

@@ -38,8 +38,8 @@ use rialto_types::resource::policy::OutlierDetection;
 use rialto_types::resource::service::Transport;
 use rialto_types::snapshot::Snapshot;
 
-use crate::failure::outcome::{self, Cause};
 use crate::limits;
+use crate::outcome::{self, Cause};
 use crate::runtime::Runtime;
 
 pub use check::ActiveHealthCheck;

@@ -5,7 +5,8 @@
 //!                                              +--> answer (DNS), explain (users)
 //!  Gateways, routes ---> edge (tables and statuses; listener, rule and backend of a request)
 //!  snapshot, Runtime, call ---> admission (a permit, a wait or a rejection)
-//!  failed attempts, time ---> failure (retry, fall back or give up; the call's outcome)
+//!  failed attempts, time ---> failure (retry, fall back or give up)
+//!  how a call ended ---> outcome (for metrics, and for the endpoint's health)
 //!  outcomes, peer liveness, summaries, time ---> health
 //! ```
 
@@ -23,6 +24,7 @@ pub mod jwt;
 pub mod limits;
 pub mod normalize;
 pub mod oidc;
+pub mod outcome;
 pub mod rules;
 pub mod runtime;
 pub mod trace;

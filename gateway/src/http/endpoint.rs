@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use rialto_gateway_http::head::RequestHead;
 use rialto_gateway_io::clock;
 use rialto_routing::detect::{self, UpstreamProtocol};
-use rialto_routing::failure::outcome::{Cause, Outcome};
 use rialto_routing::health::HealthEvent;
+use rialto_routing::outcome::{Cause, Outcome};
 use rialto_types::error::Chain;
 
 use super::alarm::LazyAlarm;

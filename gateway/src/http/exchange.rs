@@ -24,7 +24,7 @@ use rialto_gateway_http::head::{
 use rialto_gateway_http::head_reader::HeadReader;
 use rialto_gateway_http::hop::ClientConnection;
 use rialto_gateway_tunnel::header::StreamRefusal;
-use rialto_routing::failure::outcome::http_status_of_grpc;
+use rialto_routing::outcome::http_status_of_grpc;
 use rialto_types::resource::route::HeaderModifier;
 use tokio::time::{Instant, timeout};
 

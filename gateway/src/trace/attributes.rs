@@ -52,9 +52,7 @@ pub(super) fn span_error(record: &AccessRecord<'_>) -> Option<String> {
     }
     let http = record.http.as_ref()?;
     let status = http.status.filter(|status| *status >= 500).map(|status| status.to_string());
-    let rpc = http
-        .grpc_status
-        .filter(|status| rialto_routing::failure::outcome::is_grpc_failure(*status));
+    let rpc = http.grpc_status.filter(|status| rialto_routing::outcome::is_grpc_failure(*status));
     status.or_else(|| rpc.map(|status| grpc::status_name(status).to_owned()))
 }
 

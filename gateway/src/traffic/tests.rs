@@ -1,5 +1,5 @@
 use rialto_gateway_tunnel::{ConnectionStats, TransportKind};
-use rialto_routing::failure::outcome::Cause;
+use rialto_routing::outcome::Cause;
 use rialto_types::id::InstanceId;
 use rialto_types::snapshot::Snapshot;
 use rialto_types::traffic::{TransportChoice, TransportReason, TunnelTransport};

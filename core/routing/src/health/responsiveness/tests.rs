@@ -1,8 +1,8 @@
 use rialto_types::resource::service::Transport;
 
 use super::*;
-use crate::failure::outcome::{Cause, Outcome};
 use crate::health::HealthEvent;
+use crate::outcome::{Cause, Outcome};
 use crate::testing::world::{World, parse};
 
 /// Whether an endpoint is ejected after 20 callers in a row gave up. Before, its responses took
