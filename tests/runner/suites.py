@@ -7,7 +7,7 @@ from pathlib import Path
 
 # The gate's parts have no help text.
 TARGET = re.compile(r"^(test-[a-z0-9-]+|simulate|conformance[a-z-]*):.*## ", re.MULTILINE)
-FUZZ_TARGET = re.compile(r'\(\s*"([\w-]+)",\s*[\w:]+,?\s*\)')
+FUZZ_TARGET = re.compile(r'\(\s*"([\w-]+)",')
 FUZZ_SECONDS = "60"
 # The variable that sets a suite's length. It is part of the command, and so of the result.
 LENGTHS = {"test-soak": "DURATION", "simulate": "SEEDS"}
