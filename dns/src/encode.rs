@@ -6,6 +6,7 @@
 
 use rialto_routing::answer::{self, DnsAnswer, DnsRecord, RecordData, RecordGroup, Soa};
 
+use crate::answers::ZoneAnswer;
 use crate::convert::{DnsQuery, DnsResponseBuilder, Section};
 use crate::packet::{self, CLASS_IN, code};
 
@@ -32,9 +33,8 @@ struct EncodedGroup {
     additional: u16,
 }
 
-impl EncodedAnswer {
-    /// `question` is the queried name in wire format. Returns `None` for a name outside the zone.
-    pub(crate) fn new(answer: &DnsAnswer, question: &[u8]) -> Option<Self> {
+impl ZoneAnswer for EncodedAnswer {
+    fn new(answer: &DnsAnswer, question: &[u8]) -> Option<Self> {
         let mut encoded = Self::default();
         match answer {
             DnsAnswer::OutOfZone => return None,
@@ -53,26 +53,11 @@ impl EncodedAnswer {
         Some(encoded)
     }
 
-    fn push(&mut self, group: &RecordGroup, question: &[u8]) {
-        let start = self.bytes.len();
-        group.answers.iter().for_each(|record| put_record(&mut self.bytes, record, question));
-        let middle = self.bytes.len();
-        group.additional.iter().for_each(|record| put_record(&mut self.bytes, record, question));
-        let end = self.bytes.len();
-        let count = |records: &[DnsRecord]| u16::try_from(records.len()).unwrap_or(u16::MAX);
-        let answers = count(&group.answers);
-        let additional = count(&group.additional);
-        self.groups.push(EncodedGroup { start, middle, end, answers, additional });
-    }
-
-    /// The approximate memory use in bytes.
-    pub(crate) fn size(&self) -> usize {
+    fn size(&self) -> usize {
         self.bytes.len() + self.authority.len() + self.groups.len() * size_of::<EncodedGroup>()
     }
 
-    /// Builds the response to a query, in at most `limit` bytes. `draw` selects the first record
-    /// group.
-    pub(crate) fn reply(&self, query: &DnsQuery, limit: usize, draw: u64) -> Vec<u8> {
+    fn reply(&self, query: &DnsQuery, limit: usize, draw: u64) -> Vec<u8> {
         let mut reply = DnsResponseBuilder::new(query, self.code.into(), limit);
         reply.set_authoritative();
         let rotated = || answer::rotate(&self.groups, draw, |part| part.answers.into());
@@ -96,6 +81,20 @@ impl EncodedAnswer {
             }
         }
         reply.finish()
+    }
+}
+
+impl EncodedAnswer {
+    fn push(&mut self, group: &RecordGroup, question: &[u8]) {
+        let start = self.bytes.len();
+        group.answers.iter().for_each(|record| put_record(&mut self.bytes, record, question));
+        let middle = self.bytes.len();
+        group.additional.iter().for_each(|record| put_record(&mut self.bytes, record, question));
+        let end = self.bytes.len();
+        let count = |records: &[DnsRecord]| u16::try_from(records.len()).unwrap_or(u16::MAX);
+        let answers = count(&group.answers);
+        let additional = count(&group.additional);
+        self.groups.push(EncodedGroup { start, middle, end, answers, additional });
     }
 }
 

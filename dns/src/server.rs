@@ -9,8 +9,8 @@
 //! ```
 //!
 //! Each UDP socket has a thread that answers inline whatever it can, so that a name in the zone
-//! never waits for an upstream. `hickory-server` reads TCP connections but not datagrams, because
-//! its task per datagram doubles the cost (`docs/decisions/0040-dns-packets-read-by-us.md`).
+//! never waits for an upstream. `hickory-server` frames TCP connections and builds the zone's other
+//! responses; its task per datagram would double the cost of that fast path (decision 0040).
 
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -18,7 +18,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use ipnet::IpNet;
 use rialto_types::id::ServiceName;
 
-use crate::answers::{AnswerCache, ZoneLookup};
+use crate::answers::{AnswerCache, ZoneAnswer, ZoneLookup};
 use crate::convert::{self, DnsQuery};
 use crate::forward::Forwarder;
 use crate::imports::Importer;
@@ -26,8 +26,11 @@ use crate::metrics::Metrics;
 use crate::refusal_log::RefusalLog;
 use crate::zone::DnsZone;
 
+mod records;
 mod tcp;
 mod udp;
+
+use records::ZoneRecords;
 
 /// The maximum size of a message over TCP.
 const TCP_BYTES_MAX: usize = u16::MAX as usize;
@@ -41,8 +44,8 @@ pub(crate) struct DnsServer {
     clients: Vec<IpNet>,
     refusal_log: RefusalLog,
     metrics: Arc<Metrics>,
-    /// The answer cache that all TCP connections share.
-    answers: Mutex<AnswerCache>,
+    /// The answer cache that TCP connections and deferred queries share.
+    answers: Mutex<AnswerCache<ZoneRecords>>,
 }
 
 /// What to do with a packet.
@@ -110,7 +113,7 @@ impl DnsServer {
 
     fn handle_with(
         &self,
-        answers: &mut AnswerCache,
+        answers: &mut AnswerCache<impl ZoneAnswer>,
         bytes: &[u8],
         source: IpAddr,
         transport: DnsTransport,

@@ -4,6 +4,7 @@ use rialto_types::snapshot::Snapshot;
 
 use super::*;
 use crate::convert;
+use crate::encode::EncodedAnswer;
 use crate::testing::{query, snapshot};
 
 fn parsed_query(name: &str, kind: u16) -> DnsQuery {
@@ -12,7 +13,11 @@ fn parsed_query(name: &str, kind: u16) -> DnsQuery {
 
 /// The number of records that a client gets; `None` if the name is outside our zone or not known
 /// yet.
-fn records(answers: &mut AnswerCache, names: &DnsZone, query: &DnsQuery) -> Option<u16> {
+fn records(
+    answers: &mut AnswerCache<EncodedAnswer>,
+    names: &DnsZone,
+    query: &DnsQuery,
+) -> Option<u16> {
     let ZoneLookup::InZone(found) =
         answers.get_or_resolve(names, &Importer::new(Arc::default()), query)
     else {

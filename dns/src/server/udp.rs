@@ -11,6 +11,7 @@ use tokio_util::task::TaskTracker;
 
 use super::{DnsServer, DnsTransport, QueryAction};
 use crate::answers::AnswerCache;
+use crate::encode::EncodedAnswer;
 use crate::listen::{DnsUdpSocket, QueryBatch};
 
 impl DnsServer {
@@ -56,7 +57,7 @@ impl DnsServer {
         stop: &CancellationToken,
     ) {
         let mut batch = QueryBatch::new(socket);
-        let mut answers = AnswerCache::default();
+        let mut answers = AnswerCache::<EncodedAnswer>::default();
         while !stop.is_cancelled() {
             let received = batch.serve(socket, |bytes, path| {
                 let source = path.client.ip();
