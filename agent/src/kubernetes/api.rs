@@ -180,7 +180,7 @@ impl KubeClient {
     }
 
     pub async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, Error> {
-        self.fetch(Method::GET, path, None).await
+        parse(path, &self.fetch(Method::GET, path, None).await?)
     }
 
     pub async fn send<T: DeserializeOwned>(
@@ -191,7 +191,7 @@ impl KubeClient {
         object: &impl Serialize,
     ) -> Result<T, Error> {
         let bytes = serde_json::to_vec(object).expect("objects have text keys");
-        self.fetch(method, path, Some((kind, bytes))).await
+        parse(path, &self.fetch(method, path, Some((kind, bytes))).await?)
     }
 
     /// Gets one page of the list at `query`, which ends in `?` or `&`. Lowers `limit` until the
@@ -242,12 +242,12 @@ impl KubeClient {
         Ok(events.map(change).boxed())
     }
 
-    async fn fetch<T: DeserializeOwned>(
+    async fn fetch(
         &self,
         method: Method,
         path: &str,
         payload: Option<(BodyKind, Vec<u8>)>,
-    ) -> Result<T, Error> {
+    ) -> Result<Bytes, Error> {
         let within = limits::KUBERNETES_REQUEST_TIMEOUT;
         let whole = async {
             let request =
@@ -260,9 +260,7 @@ impl KubeClient {
             read_body(response, path).await
         };
         let timed_out = || Error::Timeout { path: path.to_owned(), within };
-        let bytes = timeout(within, whole).await.unwrap_or_else(|_| Err(timed_out()))?;
-        serde_json::from_slice(&bytes)
-            .map_err(|source| Error::Unreadable { path: path.to_owned(), source })
+        timeout(within, whole).await.unwrap_or_else(|_| Err(timed_out()))
     }
 
     async fn build_request(
@@ -382,6 +380,11 @@ where
     I: IntoIterator<Item: Future>,
 {
     stream::iter(steps).buffer_unordered(limits::KUBERNETES_CONCURRENCY)
+}
+
+fn parse<T: DeserializeOwned>(path: &str, body: &[u8]) -> Result<T, Error> {
+    serde_json::from_slice(body)
+        .map_err(|source| Error::Unreadable { path: path.to_owned(), source })
 }
 
 async fn read_body(response: Response<kube::client::Body>, path: &str) -> Result<Bytes, Error> {

@@ -19,7 +19,6 @@ use rialto_types::error::Chain;
 use rialto_types::text::humanize_error;
 use rialto_wire::subscribe::Backoff;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 use serde_json::value::RawValue;
 use tokio::sync::mpsc;
@@ -223,7 +222,7 @@ impl<T: DeserializeOwned, U, W: Fn(WatchUpdate<T>) -> U> Reflector<T, U, W> {
 
     /// An object that cannot be read counts as deleted.
     async fn handle_event(&mut self, object: &Value, is_deleted: bool) -> Result<(), WatchEnd> {
-        let (key, version, read) = decode_object(self.collection.identify, || object);
+        let (key, version, read) = decode_object(self.collection.identify, &object.to_string());
         self.resource_version = Some(version);
         let was_unreadable = self.unreadable.remove(&key).is_some();
         let delta = match read {
@@ -282,7 +281,7 @@ impl<T: DeserializeOwned, U, W: Fn(WatchUpdate<T>) -> U> Reflector<T, U, W> {
                     Err(error) => return Err(error.into()),
                 };
             for object in page.items.unwrap_or_default() {
-                match decode_object(self.collection.identify, || &*object) {
+                match decode_object(self.collection.identify, object.get()) {
                     (key, _, Ok(object)) => drop(objects.insert(key, object)),
                     (key, _, Err(reason)) => drop(unreadable.insert(key, reason)),
                 }
@@ -309,17 +308,18 @@ struct UnreadableField {
 }
 
 /// The object's key and version, and the object or the field that cannot be read.
-fn decode_object<'a, T: DeserializeOwned, D: Deserializer<'a>>(
+fn decode_object<T: DeserializeOwned>(
     identify: fn(&T) -> (ObjectKey, String),
-    json: impl Fn() -> D,
+    json: &str,
 ) -> (ObjectKey, String, Result<T, UnreadableField>) {
-    if let Ok(object) = T::deserialize(json()) {
+    if let Ok(object) = serde_json::from_slice(json.as_bytes()) {
         let (key, version) = identify(&object);
         return (key, version, Ok(object));
     }
-    let PartialObject { metadata } = PartialObject::deserialize(json()).unwrap_or_default();
+    let PartialObject { metadata } = serde_json::from_slice(json.as_bytes()).unwrap_or_default();
     // Tracking the path makes reading slower, so it is done only for an object that fails.
-    let read = serde_path_to_error::deserialize(json()).map_err(|error| {
+    let mut json = serde_json::Deserializer::from_slice(json.as_bytes());
+    let read = serde_path_to_error::deserialize(&mut json).map_err(|error| {
         let message = error.inner().to_string();
         let message = message.split(" at line ").next().unwrap_or_default();
         UnreadableField { path: error.path().to_string(), message: humanize_error(message) }

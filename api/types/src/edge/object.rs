@@ -110,7 +110,8 @@ pub(super) fn parse_field<T: DeserializeOwned>(
     field: &str,
     value: &Value,
 ) -> Result<T, FieldError> {
-    serde_path_to_error::deserialize(value).map_err(|error| {
+    // Specs are parsed from an owned value; a borrowed one would compile their parsers again.
+    serde_path_to_error::deserialize(value.clone()).map_err(|error| {
         let field = match error.path().to_string().as_str() {
             "." | "?" => field.to_owned(),
             path if path.starts_with('[') => format!("{field}{path}"),

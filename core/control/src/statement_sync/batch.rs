@@ -86,7 +86,9 @@ pub fn within_size_limit(statement: Statement) -> Statement {
         return statement;
     }
     let reason = format!("has {bytes} bytes, and at most {max} are allowed; split the object");
-    let json = serde_json::to_value(&statement).expect("text keys only");
+    // `to_value` would compile a second serializer for every kind.
+    let json = serde_json::to_vec(&statement).and_then(|text| serde_json::from_slice(&text));
+    let json: Value = json.expect("text keys only");
     Statement { content: invalid_content(&statement.key, &json, reason), ..statement }
 }
 

@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use rialto_types::object::{Document, Kind};
-use rialto_types::resource::naming::ExternalServiceSpec;
+use rialto_types::object::{Document, Kind, Spec};
 use rialto_types::resource::service::ServiceStatus;
 
 use super::rules::of_kind;
@@ -15,7 +14,7 @@ pub(super) fn check_external(
     objects: &[Document],
     services: &[CheckedService],
 ) -> Vec<CheckOutcome> {
-    let externals = of_kind::<ExternalServiceSpec>(objects, Kind::ExternalService);
+    let externals: Vec<_> = of_kind(objects, Kind::ExternalService).collect();
     if externals.is_empty() {
         return Vec::new();
     }
@@ -23,6 +22,7 @@ pub(super) fn check_external(
         services.iter().map(|service| (service.name.as_str(), &service.status)).collect();
     let mut findings = Vec::new();
     for (document, spec) in &externals {
+        let Spec::ExternalService(spec) = spec else { continue };
         let status = by_name.get(spec.service.to_string().as_str());
         let reporting = status.map(|status| status.clusters.clone()).unwrap_or_default();
         let others = reporting.keys().filter(|cluster| !spec.clusters.contains(cluster));

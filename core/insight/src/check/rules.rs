@@ -7,10 +7,8 @@ use std::num::NonZeroU16;
 use rialto_types::api::ObjectStatus;
 use rialto_types::error::Code;
 use rialto_types::id::{ServiceName, Timestamp};
-use rialto_types::object::{Document, Kind};
-use rialto_types::resource::policy::{FailoverPolicySpec, TrafficPolicySpec};
-use rialto_types::resource::route::{GrpcRouteSpec, HttpRouteSpec, HttpRule};
-use serde::de::DeserializeOwned;
+use rialto_types::object::{Document, Kind, Spec};
+use rialto_types::resource::route::HttpRule;
 
 use super::text::{self, parse_status};
 use super::{CheckOutcome, Level};
@@ -47,12 +45,9 @@ pub(super) fn check_rules(objects: &[Document], now: Timestamp) -> Vec<CheckOutc
 }
 
 /// The objects of a kind, each with its parsed spec. Skips specs that this release cannot parse.
-pub(super) fn of_kind<T: DeserializeOwned>(
-    objects: &[Document],
-    kind: Kind,
-) -> Vec<(&Document, T)> {
-    let of_kind = objects.iter().filter(|object| object.kind == kind.as_str());
-    of_kind.filter_map(|it| Some((it, serde_json::from_value(it.spec.clone()).ok()?))).collect()
+pub(super) fn of_kind(objects: &[Document], kind: Kind) -> impl Iterator<Item = (&Document, Spec)> {
+    let of_kind = objects.iter().filter(move |object| object.kind == kind.as_str());
+    of_kind.filter_map(|object| Some((object, object.to_stored_resource().ok()?.spec)))
 }
 
 /// A route, its port (`None` for all ports), and whether it has a catch-all rule.
@@ -61,9 +56,11 @@ type RouteBinding<'a> = (&'a Document, Option<NonZeroU16>, bool);
 /// Warns about services that have routes but no catch-all rule, which is rarely intended.
 fn check_catch_all(objects: &[Document]) -> Vec<CheckOutcome> {
     let mut routes: BTreeMap<ServiceName, Vec<RouteBinding<'_>>> = BTreeMap::new();
-    let of_grpc = of_kind::<GrpcRouteSpec>(objects, Kind::GrpcRoute).into_iter();
-    let of_http = of_kind::<HttpRouteSpec>(objects, Kind::HttpRoute).into_iter();
-    for (route, spec) in of_http.chain(of_grpc.map(|(route, spec)| (route, spec.to_http()))) {
+    for (route, spec) in of_kind(objects, Kind::HttpRoute).chain(of_kind(objects, Kind::GrpcRoute))
+    {
+        let spec =
+            if let Spec::GrpcRoute(grpc) = spec { Spec::HttpRoute(grpc.to_http()) } else { spec };
+        let Spec::HttpRoute(spec) = spec else { continue };
         let Some(namespace) = &route.metadata.namespace else { continue };
         let has_catch_all = spec.rules.iter().any(HttpRule::matches_everything);
         for parent in &spec.parent_refs {
@@ -94,7 +91,8 @@ fn check_catch_all(objects: &[Document]) -> Vec<CheckOutcome> {
 /// Warns about services with active fault injection.
 fn check_fault_injection(objects: &[Document], now: Timestamp) -> Vec<CheckOutcome> {
     let mut findings = Vec::new();
-    for (policy, spec) in of_kind::<TrafficPolicySpec>(objects, Kind::TrafficPolicy) {
+    for (policy, spec) in of_kind(objects, Kind::TrafficPolicy) {
+        let Spec::TrafficPolicy(spec) = spec else { continue };
         let Some(namespace) = &policy.metadata.namespace else { continue };
         let Some(until) = spec.faults.iter().map(|fault| fault.until).max() else { continue };
         for target in spec.target_refs.iter().filter(|_| now < until) {
@@ -121,7 +119,8 @@ fn check_cluster_splits(objects: &[Document]) -> Vec<CheckOutcome> {
         splits.extend(shares.map(|backend| (backend.service(namespace), document)));
     }
     let mut findings = Vec::new();
-    for (policy, spec) in of_kind::<FailoverPolicySpec>(objects, Kind::FailoverPolicy) {
+    for (policy, spec) in of_kind(objects, Kind::FailoverPolicy) {
+        let Spec::FailoverPolicy(spec) = spec else { continue };
         let Some(namespace) = &policy.metadata.namespace else { continue };
         for target in &spec.target_refs {
             let service = ServiceName::new(namespace.clone(), target.name.clone());
