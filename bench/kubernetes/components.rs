@@ -181,6 +181,7 @@ impl Federation {
 
 struct Gateway(watch::Sender<Arc<LocalTable>>);
 
+#[tonic::async_trait]
 impl ConfigHandler for Gateway {
     async fn apply(&self, _: Arc<Snapshot>) -> Result<(), HandlerError> {
         Ok(())

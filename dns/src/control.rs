@@ -204,7 +204,7 @@ async fn run_subscriptions(
         snapshot_status: control.snapshot_state.clone(),
         agent_connected: control.agent_connected.clone(),
     };
-    let bridges = component.start(control, tasks);
+    let bridges = component.start(control.clone(), tasks);
     control.importer.control_plane.get_or_init(|| bridges);
     match tasks.join_next().await {
         Some(Ok(component)) => anyhow::bail!("{component} ended"),
@@ -258,6 +258,7 @@ struct DnsProxyState {
     stopping: CancellationToken,
 }
 
+#[async_trait::async_trait]
 impl ConfigHandler for DnsProxyState {
     async fn apply(&self, snapshot: Arc<Snapshot>) -> Result<(), HandlerError> {
         self.zone.set_snapshot(snapshot);

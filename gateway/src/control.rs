@@ -174,7 +174,7 @@ impl Gateway {
             snapshot_status: control.snapshot_state.clone(),
             agent_connected: control.agent_connected.clone(),
         };
-        let control_plane = component.start(&control, &mut tasks);
+        let control_plane = component.start(control.clone(), &mut tasks);
         control.spawn_tasks(&mut tasks, admin);
         Ok(Self {
             handover_time_max: config.handover_time_max,
@@ -250,6 +250,7 @@ struct GatewayControl {
     edge: Option<EdgeControl>,
 }
 
+#[async_trait::async_trait]
 impl ConfigHandler for GatewayControl {
     async fn apply(&self, snapshot: Arc<Snapshot>) -> Result<(), HandlerError> {
         let anchors = read_anchors(&snapshot, &self.local_domain)?;

@@ -176,6 +176,7 @@ struct RecordingHandler {
     ports: watch::Sender<Vec<u16>>,
 }
 
+#[async_trait::async_trait]
 impl ConfigHandler for RecordingHandler {
     async fn apply(&self, _: Arc<Snapshot>) -> Result<(), HandlerError> {
         Ok(())

@@ -220,6 +220,7 @@ pub struct SnapshotForwarder {
     pub snapshot: watch::Sender<Option<Arc<Snapshot>>>,
 }
 
+#[async_trait::async_trait]
 impl ConfigHandler for SnapshotForwarder {
     async fn apply(&self, snapshot: Arc<Snapshot>) -> Result<(), HandlerError> {
         self.snapshot.send_replace(Some(snapshot));

@@ -12,6 +12,7 @@ use axum::http::header::{ACCEPT, CONTENT_TYPE};
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Json, Response};
 use axum::routing::get;
+use futures::future::BoxFuture;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric as _};
 use prometheus_client::metrics::MetricType;
@@ -147,17 +148,20 @@ impl Collector for IdentityMetrics {
 }
 
 /// Serves the admin endpoints until the future is dropped.
-pub async fn serve<A: Admin>(listener: TcpListener, admin: Arc<A>) -> std::io::Result<()> {
+pub fn serve(
+    listener: TcpListener,
+    admin: Arc<dyn Admin>,
+) -> BoxFuture<'static, std::io::Result<()>> {
     let router = Router::new()
         .route("/livez", get(async || "ok\n"))
-        .route("/readyz", get(ready::<A>))
-        .route("/metrics", get(metrics::<A>))
-        .route("/debug/snapshot", get(debug::<A>))
+        .route("/readyz", get(ready))
+        .route("/metrics", get(metrics))
+        .route("/debug/snapshot", get(debug))
         .route("/source", get(source))
-        .route(proof::PATH, get(anchors::<A>))
+        .route(proof::PATH, get(anchors))
         .with_state(admin);
     let service = router.into_make_service_with_connect_info::<SocketAddr>();
-    axum::serve(listener, service).await
+    Box::pin(axum::serve(listener, service).into_future())
 }
 
 /// Returns the caller's source address, which reveals NAT on the path.
@@ -165,15 +169,15 @@ async fn source(ConnectInfo(caller): ConnectInfo<SocketAddr>) -> String {
     format!("{}\n", caller.ip().to_canonical())
 }
 
-async fn anchors<A: Admin>(
-    State(admin): State<Arc<A>>,
+async fn anchors(
+    State(admin): State<Arc<dyn Admin>>,
     RawQuery(query): RawQuery,
 ) -> Result<Json<AnchorProof>, StatusCode> {
     let nonce = query.as_deref().and_then(|query| query.strip_prefix("nonce="));
     admin.anchor_proof(nonce.unwrap_or_default()).map(Json).ok_or(StatusCode::NOT_FOUND)
 }
 
-async fn ready<A: Admin>(State(admin): State<Arc<A>>, RawQuery(query): RawQuery) -> Response {
+async fn ready(State(admin): State<Arc<dyn Admin>>, RawQuery(query): RawQuery) -> Response {
     let ignores_peers = query.as_deref() == Some("peers=optional");
     let pending = if ignores_peers { admin.pending_without_peers() } else { admin.pending() };
     let warning = admin.identity().and_then(|identity| identity.renewal_warning(identity::now()));
@@ -192,7 +196,7 @@ async fn ready<A: Admin>(State(admin): State<Arc<A>>, RawQuery(query): RawQuery)
     (StatusCode::SERVICE_UNAVAILABLE, text).into_response()
 }
 
-async fn metrics<A: Admin>(State(admin): State<Arc<A>>, headers: HeaderMap) -> Response {
+async fn metrics(State(admin): State<Arc<dyn Admin>>, headers: HeaderMap) -> Response {
     let accepts = |kind: &str| {
         let accepted = headers.get_all(ACCEPT).iter().filter_map(|value| value.to_str().ok());
         accepted.into_iter().any(|value| value.contains(kind))
@@ -229,7 +233,7 @@ fn to_prometheus_text(text: &str) -> String {
     plain
 }
 
-async fn debug<A: Admin>(State(admin): State<Arc<A>>) -> Json<Value> {
+async fn debug(State(admin): State<Arc<dyn Admin>>) -> Json<Value> {
     Json(admin.debug())
 }
 

@@ -12,6 +12,7 @@ use std::future::Future;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use rialto_types::error::{Code, Problem};
 use rialto_types::format::Format;
 use rialto_types::id::{
@@ -270,44 +271,49 @@ const JOINED_BY: &str = "joined-by";
 
 /// Redeems a join token at the control plane, retrying until a node responds. `id` is the requested
 /// instance id. `address` is a new node's gRPC address, and empty for other components.
-pub async fn redeem(
-    token: &JoinToken,
-    id: &InstanceId,
-    address: &str,
-) -> Result<(Enrolled, Option<MemberSecrets>), Error> {
-    let malformed = || {
-        Error::Refused(Box::new(Problem::new(Code::TokenMalformed, "its fingerprint is not valid")))
-    };
-    let fingerprint: Fingerprint = token.fingerprint.parse().map_err(|_| malformed())?;
-    let member = ExpectedPeer::Component { domain: bridge_trust_domain(), role: Role::Member };
-    let request = KeyRequest::new().map_err(Error::Key)?;
-    let channel = transport::connect_pinned(token.bridges.clone(), vec![fingerprint], member);
-    let client = JoinClient::new(channel);
-    let message = RedeemRequest {
-        token_name: token.name.to_string(),
-        secret: token.secret.clone(),
-        certificate_request: request.csr().to_vec().into(),
-        id: id.to_string(),
-        address: address.to_owned(),
-        format: Format::CURRENT.into(),
-    };
-    let mut credentials = retry(|| {
-        let mut client = client.clone();
-        let message = message.clone();
-        async move { client.redeem(message).await }
+pub fn redeem<'a>(
+    token: &'a JoinToken,
+    id: &'a InstanceId,
+    address: &'a str,
+) -> BoxFuture<'a, Result<(Enrolled, Option<MemberSecrets>), Error>> {
+    Box::pin(async move {
+        let malformed = || {
+            Error::Refused(Box::new(Problem::new(
+                Code::TokenMalformed,
+                "its fingerprint is not valid",
+            )))
+        };
+        let fingerprint: Fingerprint = token.fingerprint.parse().map_err(|_| malformed())?;
+        let member = ExpectedPeer::Component { domain: bridge_trust_domain(), role: Role::Member };
+        let request = KeyRequest::new().map_err(Error::Key)?;
+        let channel = transport::connect_pinned(token.bridges.clone(), vec![fingerprint], member);
+        let client = JoinClient::new(channel);
+        let message = RedeemRequest {
+            token_name: token.name.to_string(),
+            secret: token.secret.clone(),
+            certificate_request: request.csr().to_vec().into(),
+            id: id.to_string(),
+            address: address.to_owned(),
+            format: Format::CURRENT.into(),
+        };
+        let mut credentials = retry(|| {
+            let mut client = client.clone();
+            let message = message.clone();
+            async move { client.redeem(message).await }
+        })
+        .await?;
+        let member = credentials.member.take();
+        let domain = token.cluster.as_ref().map_or_else(bridge_trust_domain, trust_domain);
+        let bridges = token.bridges.clone();
+        let contacts = PeerAddresses { cluster: token.cluster.clone(), bridges, agent: None };
+        let enrolled = build_enrolled(request, credentials, contacts)?;
+        let is_ours = enrolled.svid.id().trust_domain() == domain
+            && enrolled.svid.id().as_component().is_some_and(|(role, _)| role == token.role.role());
+        if !is_ours {
+            return Err(Error::WrongIdentity(enrolled.svid.id().to_string()));
+        }
+        Ok((enrolled, member))
     })
-    .await?;
-    let member = credentials.member.take();
-    let domain = token.cluster.as_ref().map_or_else(bridge_trust_domain, trust_domain);
-    let bridges = token.bridges.clone();
-    let contacts = PeerAddresses { cluster: token.cluster.clone(), bridges, agent: None };
-    let enrolled = build_enrolled(request, credentials, contacts)?;
-    let is_ours = enrolled.svid.id().trust_domain() == domain
-        && enrolled.svid.id().as_component().is_some_and(|(role, _)| role == token.role.role());
-    if !is_ours {
-        return Err(Error::WrongIdentity(enrolled.svid.id().to_string()));
-    }
-    Ok((enrolled, member))
 }
 
 /// A component that gets its certificates through its cluster's agent.
@@ -426,21 +432,23 @@ pub async fn load_or_bootstrap(
 
 /// Returns the identity stored in `dir`. Requests a new one from the agent if there is none, or if
 /// it expired more than `grace` ago.
-pub async fn load_or_bootstrap_component(
-    dir: &IdentityDir,
-    source: &BootstrapSource,
-    component: &LocalComponent,
+pub fn load_or_bootstrap_component<'a>(
+    dir: &'a IdentityDir,
+    source: &'a BootstrapSource,
+    component: &'a LocalComponent,
     grace: Duration,
-) -> Result<Enrolled, Error> {
-    if let Some(stored) = dir.load()? {
-        let is_same = LocalComponent::of(stored.svid.id()).as_ref() == Some(component);
-        if is_same && !stored.svid.is_past_grace(identity::now(), grace) {
-            return Ok(stored);
+) -> BoxFuture<'a, Result<Enrolled, Error>> {
+    Box::pin(async move {
+        if let Some(stored) = dir.load()? {
+            let is_same = LocalComponent::of(stored.svid.id()).as_ref() == Some(component);
+            if is_same && !stored.svid.is_past_grace(identity::now(), grace) {
+                return Ok(stored);
+            }
         }
-    }
-    let enrolled = bootstrap_component(source, component).await?;
-    dir.store(&enrolled)?;
-    Ok(enrolled)
+        let enrolled = bootstrap_component(source, component).await?;
+        dir.store(&enrolled)?;
+        Ok(enrolled)
+    })
 }
 
 /// One renewal through the agent.

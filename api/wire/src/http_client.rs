@@ -8,6 +8,7 @@ use std::io;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use http::{Request, Response};
 use http_body_util::Full;
 use hyper::body::Incoming;
@@ -49,17 +50,22 @@ type Connection = TokioIo<Either<TcpStream, TlsStream<TcpStream>>>;
 
 impl Origin {
     /// Sends one HTTP/1.1 request, and returns when the response headers have arrived.
-    pub async fn send(&self, request: Request<Bytes>) -> Result<Response<Incoming>, Error> {
-        let connection = self.connect(|_| Ok(())).await?;
-        let handshake = hyper::client::conn::http1::handshake(connection);
-        let (mut sender, connection) = handshake.await.map_err(Error::Exchange)?;
-        // Ends by itself when the response is read or dropped.
-        tokio::spawn(async move {
-            if let Err(error) = connection.await {
-                tracing::debug!(%error, "REST connection ended");
-            }
-        });
-        sender.send_request(request.map(Full::new)).await.map_err(Error::Exchange)
+    pub fn send(
+        &self,
+        request: Request<Bytes>,
+    ) -> BoxFuture<'_, Result<Response<Incoming>, Error>> {
+        Box::pin(async move {
+            let connection = self.connect(|_| Ok(())).await?;
+            let handshake = hyper::client::conn::http1::handshake(connection);
+            let (mut sender, connection) = handshake.await.map_err(Error::Exchange)?;
+            // Ends by itself when the response is read or dropped.
+            tokio::spawn(async move {
+                if let Err(error) = connection.await {
+                    tracing::debug!(%error, "REST connection ended");
+                }
+            });
+            sender.send_request(request.map(Full::new)).await.map_err(Error::Exchange)
+        })
     }
 
     /// Opens a connection. `configure` sets socket options before the TLS handshake.

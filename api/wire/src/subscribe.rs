@@ -18,9 +18,9 @@ mod journal;
 mod snapshot;
 mod table;
 
-use std::future::Future;
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use rialto_types::api::{ExplainRequest, Explanation};
 use rialto_types::edge::{EdgeExplainRequest, EdgeExplanation, EdgeTable};
 use rialto_types::error::{Code, Problem};
@@ -44,52 +44,42 @@ pub use table::{AgentLink, TableConfig, restore_table, watch_table};
 pub type HandlerError = Box<dyn std::error::Error + Send + Sync>;
 
 /// The callbacks through which a gateway or DNS proxy receives configuration and sends reports.
+#[async_trait]
 pub trait ConfigHandler: Send + Sync + 'static {
     /// Applies the snapshot and returns when every worker serves it. An error is sent to the
     /// control plane as a rejection, and the previous snapshot stays in use.
-    fn apply(
-        &self,
-        snapshot: Arc<Snapshot>,
-    ) -> impl Future<Output = Result<(), HandlerError>> + Send;
+    async fn apply(&self, snapshot: Arc<Snapshot>) -> Result<(), HandlerError>;
 
-    fn apply_table(&self, table: Arc<LocalTable>) -> impl Future<Output = ()> + Send;
+    async fn apply_table(&self, table: Arc<LocalTable>);
 
     /// Receives the listeners and routes of an edge's Gateway. Other components get none.
-    fn apply_edge_table(&self, _table: Arc<EdgeTable>) -> impl Future<Output = ()> + Send {
-        std::future::ready(())
-    }
+    async fn apply_edge_table(&self, _table: Arc<EdgeTable>) {}
 
     /// Explains a hypothetical request, using this component's own view of health.
-    fn explain(
-        &self,
-        request: ExplainRequest,
-    ) -> impl Future<Output = Result<Explanation, Problem>> + Send;
+    async fn explain(&self, request: ExplainRequest) -> Result<Explanation, Problem>;
 
     /// Explains a hypothetical request from outside. Only an edge can.
-    fn explain_edge(
-        &self,
-        _request: EdgeExplainRequest,
-    ) -> impl Future<Output = Result<EdgeExplanation, Problem>> + Send {
-        std::future::ready(Err(Problem::new(Code::NotFound, "this component is not an edge")))
+    async fn explain_edge(&self, _request: EdgeExplainRequest) -> Result<EdgeExplanation, Problem> {
+        Err(Problem::new(Code::NotFound, "this component is not an edge"))
     }
 
     /// Waits for the next traffic report. Cancel-safe. Never resolves for a component that carries
     /// no traffic.
-    fn next_traffic(&self) -> impl Future<Output = traffic::TrafficReport> + Send {
-        std::future::pending()
+    async fn next_traffic(&self) -> traffic::TrafficReport {
+        std::future::pending().await
     }
 
     /// Waits for the next report of demand on global rate limits. Cancel-safe.
-    fn next_demands(&self) -> impl Future<Output = quota::Demands> + Send {
-        std::future::pending()
+    async fn next_demands(&self) -> quota::Demands {
+        std::future::pending().await
     }
 
     /// Receives this gateway's shares of the global rate limits.
     fn apply_shares(&self, _shares: &quota::QuotaShares) {}
 
     /// `None` unless the cluster imports on request.
-    fn take_used_imports(&self) -> impl Future<Output = Option<UsedImports>> + Send {
-        std::future::ready(None)
+    async fn take_used_imports(&self) -> Option<UsedImports> {
+        None
     }
 
     /// Problems on this component's machine, which reach `rialto check` through the agent.

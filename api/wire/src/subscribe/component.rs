@@ -45,9 +45,9 @@ pub struct JoinedComponent {
 impl JoinedComponent {
     /// Spawns the subscriptions and certificate renewal. Each task runs forever, and returns its
     /// name if it exits. Use the result to notify the control plane at shutdown.
-    pub fn start<R: ConfigHandler>(
+    pub fn start(
         self,
-        receiver: &Arc<R>,
+        receiver: Arc<dyn ConfigHandler>,
         tasks: &mut JoinSet<&'static str>,
     ) -> ControlPlaneNodes {
         let Self { identity, contacts, identity_dir: dir, data_dir, table: restored, .. } = self;
@@ -75,7 +75,7 @@ impl JoinedComponent {
             advertise_tcp: self.advertise_tcp,
             link,
         };
-        let tables = watch_table(table, restored, receiver.clone(), self.agent_connected);
+        let tables = watch_table(table, restored, receiver, self.agent_connected);
         tasks.spawn(tables.map(|()| "the local table's subscription"));
         tasks.spawn(async move {
             let issue = |csr| enroll::renew_at_agent(local.clone(), csr);

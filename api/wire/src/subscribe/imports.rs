@@ -34,7 +34,7 @@ pub async fn request_import(
 
 /// Reports each service that is in use once in a quarter of the idle timeout. What cannot be
 /// reported is kept until it can be. Never returns.
-pub(super) async fn renew_imports<R: ConfigHandler>(bridges: ControlPlaneNodes, receiver: Arc<R>) {
+pub(super) async fn renew_imports(bridges: ControlPlaneNodes, receiver: Arc<dyn ConfigHandler>) {
     let mut reported: BTreeMap<ServiceName, Instant> = BTreeMap::new();
     let mut due: BTreeSet<ServiceName> = BTreeSet::new();
     loop {

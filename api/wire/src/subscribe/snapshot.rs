@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::limits;
+use futures::future::BoxFuture;
 use prost::Message;
 use rialto_types::error::{Code, Problem};
 use rialto_types::format::Format;
@@ -56,49 +57,55 @@ pub struct SubscriptionStatus {
 }
 
 /// Applies the snapshot on disk, then subscribes until the future is dropped.
-pub async fn watch_snapshot<R: ConfigHandler>(
+pub fn watch_snapshot(
     config: Config,
-    receiver: Arc<R>,
+    receiver: Arc<dyn ConfigHandler>,
     state: watch::Sender<SubscriptionStatus>,
-) {
-    let journal = Arc::new(Mutex::new(Journal::new(&config.dir, "snapshot")));
-    let mut assembly = restore(&journal, &*receiver, &state).await;
-    let mut backoff = Backoff::default();
-    let started = tokio::time::Instant::now();
-    loop {
-        let mut session = SnapshotSession {
-            journal: &journal,
-            receiver: &receiver,
-            bridges: &config.bridges,
-            agent: &config.agent,
-            state: &state,
-            backoff: &mut backoff,
-        };
-        let Err(ended) = session.run(config.bridges.channel(), &mut assembly).await;
-        assembly.discard_pending();
-        let SubscriptionStatus { revision, last_seen, .. } = *state.borrow();
-        match revision {
-            Some(_) => tracing::info!(reason = %ended, "snapshot stream is down; serving the last \
-                good snapshot"),
-            None => tracing::warn!(reason = %ended, "snapshot stream is down, and has sent none"),
+) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let journal = Arc::new(Mutex::new(Journal::new(&config.dir, "snapshot")));
+        let mut assembly = restore(&journal, &*receiver, &state).await;
+        let mut backoff = Backoff::default();
+        let started = tokio::time::Instant::now();
+        loop {
+            let mut session = SnapshotSession {
+                journal: &journal,
+                receiver: &receiver,
+                bridges: &config.bridges,
+                agent: &config.agent,
+                state: &state,
+                backoff: &mut backoff,
+            };
+            let Err(ended) = session.run(config.bridges.channel(), &mut assembly).await;
+            assembly.discard_pending();
+            let SubscriptionStatus { revision, last_seen, .. } = *state.borrow();
+            match revision {
+                Some(_) => {
+                    tracing::info!(reason = %ended, "snapshot stream is down; serving the last \
+                good snapshot")
+                }
+                None => {
+                    tracing::warn!(reason = %ended, "snapshot stream is down, and has sent none")
+                }
+            }
+            if last_seen.is_none() && started.elapsed() > limits::LEASE {
+                config.agent.control_plane_failure.send_replace(Some(ended.to_string()));
+            }
+            state.send_modify(|state| {
+                state.connected = false;
+                state.problem = Some(ended.to_string());
+            });
+            tokio::time::sleep(backoff.next(rand::random())).await;
         }
-        if last_seen.is_none() && started.elapsed() > limits::LEASE {
-            config.agent.control_plane_failure.send_replace(Some(ended.to_string()));
-        }
-        state.send_modify(|state| {
-            state.connected = false;
-            state.problem = Some(ended.to_string());
-        });
-        tokio::time::sleep(backoff.next(rand::random())).await;
-    }
+    })
 }
 
 /// Shared with the task that writes.
 type SharedJournal = Arc<Mutex<Journal>>;
 
-async fn restore<R: ConfigHandler>(
+async fn restore(
     journal: &SharedJournal,
-    receiver: &R,
+    receiver: &dyn ConfigHandler,
     state: &watch::Sender<SubscriptionStatus>,
 ) -> Assembler {
     let reading = journal.clone();
@@ -136,16 +143,16 @@ fn replay(stored: &JournalContents) -> Option<(Assembler, AssembledSnapshot)> {
     Some((assembly, assembled))
 }
 
-struct SnapshotSession<'a, R> {
+struct SnapshotSession<'a> {
     journal: &'a SharedJournal,
-    receiver: &'a Arc<R>,
+    receiver: &'a Arc<dyn ConfigHandler>,
     bridges: &'a ControlPlaneNodes,
     agent: &'a AgentLink,
     state: &'a watch::Sender<SubscriptionStatus>,
     backoff: &'a mut Backoff,
 }
 
-impl<R: ConfigHandler> SnapshotSession<'_, R> {
+impl SnapshotSession<'_> {
     /// Runs one stream to its end.
     async fn run(
         &mut self,

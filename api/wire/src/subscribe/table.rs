@@ -90,10 +90,10 @@ impl AgentLink {
 
 /// Subscribes until the future is dropped. `current` is the table in use; `connected` publishes
 /// whether the agent is connected.
-pub async fn watch_table<R: ConfigHandler>(
+pub async fn watch_table(
     config: TableConfig,
     current: Option<Arc<LocalTable>>,
-    receiver: Arc<R>,
+    receiver: Arc<dyn ConfigHandler>,
     connected: watch::Sender<bool>,
 ) {
     let to_persist = Unpersisted::default();
@@ -114,9 +114,9 @@ struct Unpersisted {
     edge: watch::Sender<Option<Arc<EdgeTable>>>,
 }
 
-async fn subscribe<R: ConfigHandler>(
+async fn subscribe(
     config: &TableConfig,
-    receiver: Arc<R>,
+    receiver: Arc<dyn ConfigHandler>,
     connected: watch::Sender<bool>,
     mut current: CurrentTable,
     to_persist: Unpersisted,
@@ -152,7 +152,7 @@ fn position(current: &CurrentTable) -> (u64, u64) {
 
 /// Applies the tables persisted in `dir`, if any. Call this before serving a persisted snapshot:
 /// the snapshot opens listeners, and the local table has their endpoints.
-pub async fn restore_table<R: ConfigHandler>(dir: &Path, receiver: &R) -> Option<Arc<LocalTable>> {
+pub async fn restore_table(dir: &Path, receiver: &dyn ConfigHandler) -> Option<Arc<LocalTable>> {
     let local = restore_local_table(dir, receiver).await;
     let stored = load(dir, "edge").await;
     let edge =
@@ -169,7 +169,7 @@ async fn load(dir: &Path, name: &str) -> Vec<Vec<u8>> {
     tokio::task::spawn_blocking(move || disk.load()).await.unwrap_or_default()
 }
 
-async fn restore_local_table<R: ConfigHandler>(dir: &Path, receiver: &R) -> CurrentTable {
+async fn restore_local_table(dir: &Path, receiver: &dyn ConfigHandler) -> CurrentTable {
     for document in load(dir, "local").await {
         let decoded = Table::decode(document.as_slice());
         let Some(Ok(table)) = decoded.ok().map(|table| table.to_table()) else { continue };
@@ -202,17 +202,17 @@ async fn persist<T: Send + Sync + 'static>(
     }
 }
 
-struct TableSession<'a, R> {
+struct TableSession<'a> {
     config: &'a TableConfig,
     to_persist: &'a Unpersisted,
-    receiver: &'a Arc<R>,
+    receiver: &'a Arc<dyn ConfigHandler>,
     connected: &'a watch::Sender<bool>,
     backoff: &'a mut Backoff,
     /// The table that the next delta applies to.
     edge_table: Option<Arc<EdgeTable>>,
 }
 
-impl<R: ConfigHandler> TableSession<'_, R> {
+impl TableSession<'_> {
     fn hello(&self, current: &CurrentTable) -> LocalHello {
         let (epoch, revision) = position(current);
         LocalHello {

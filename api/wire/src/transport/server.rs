@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::limits;
+use futures::future::BoxFuture;
 use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
@@ -32,45 +33,53 @@ use crate::identity::{self, ClientAuth, ExpectedPeer, Identity, peer};
 ///
 /// A connection is closed when its peer's certificate expires or is no longer trusted. A peer that
 /// has renewed reconnects.
-pub async fn serve(
+pub fn serve(
     listener: TcpListener,
     identity: Identity,
     clients: ClientAuth,
     routes: Routes,
     shutdown: CancellationToken,
-) {
-    let config = identity.server_config(clients.clone(), &[ALPN]);
-    let server = TlsServer {
-        acceptor: TlsAcceptor::from(Arc::new(config)),
-        identity,
-        expected: clients.expected().clone(),
-        routes: routes.prepare(),
-        anonymous_permits: Arc::new(Semaphore::new(limits::ANONYMOUS_CONNECTIONS_MAX)),
-        shutdown: shutdown.clone(),
-    };
-    let accept = || async { listener.accept().await.map(|(stream, _)| stream) };
-    accept_loop(accept, |stream, handshake| server.clone().serve(stream, handshake), shutdown)
-        .await;
+) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let config = identity.server_config(clients.clone(), &[ALPN]);
+        let server = TlsServer {
+            acceptor: TlsAcceptor::from(Arc::new(config)),
+            identity,
+            expected: clients.expected().clone(),
+            routes: routes.prepare(),
+            anonymous_permits: Arc::new(Semaphore::new(limits::ANONYMOUS_CONNECTIONS_MAX)),
+            shutdown: shutdown.clone(),
+        };
+        let accept = || async { listener.accept().await.map(|(stream, _)| stream) };
+        accept_loop(accept, |stream, handshake| server.clone().serve(stream, handshake), shutdown)
+            .await;
+    })
 }
 
 /// Serves `routes` on a Unix socket, each request with the [`PeerUser`] that sent it.
-pub async fn serve_local(listener: UnixListener, routes: Routes, shutdown: CancellationToken) {
-    let routes = routes.prepare();
-    let accept = || async { listener.accept().await.map(|(stream, _)| stream) };
-    let handle = |stream: UnixStream, _| {
-        let routes = routes.clone();
-        let shutdown = shutdown.clone();
-        async move {
-            match stream.peer_cred() {
-                Ok(cred) => {
-                    let user = PeerUser { uid: cred.uid() };
-                    serve_http(stream, user, routes, std::future::pending(), shutdown).await;
+pub fn serve_local(
+    listener: UnixListener,
+    routes: Routes,
+    shutdown: CancellationToken,
+) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let routes = routes.prepare();
+        let accept = || async { listener.accept().await.map(|(stream, _)| stream) };
+        let handle = |stream: UnixStream, _| {
+            let routes = routes.clone();
+            let shutdown = shutdown.clone();
+            async move {
+                match stream.peer_cred() {
+                    Ok(cred) => {
+                        let user = PeerUser { uid: cred.uid() };
+                        serve_http(stream, user, routes, std::future::pending(), shutdown).await;
+                    }
+                    Err(error) => debug!(%error, "peer of a local connection is not known"),
                 }
-                Err(error) => debug!(%error, "peer of a local connection is not known"),
             }
-        }
-    };
-    accept_loop(accept, handle, shutdown.clone()).await;
+        };
+        accept_loop(accept, handle, shutdown.clone()).await;
+    })
 }
 
 /// Binds an address without listening, so connections to it are still refused.
