@@ -88,12 +88,6 @@ pub struct Feed {
     pub metrics: Arc<Metrics>,
 }
 
-impl std::fmt::Debug for Feed {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Feed").field("cluster", &self.cluster).finish_non_exhaustive()
-    }
-}
-
 impl Feed {
     /// The services on the Unix socket.
     pub fn local_routes(&self) -> Routes {

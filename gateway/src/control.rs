@@ -10,7 +10,6 @@
 //! This module runs on the process's multi-thread runtime. Each worker has its own runtime.
 
 use std::collections::BTreeSet;
-use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -96,12 +95,6 @@ pub struct Gateway {
     telemetry: Telemetry,
     tasks: JoinSet<&'static str>,
     control_plane: ControlPlaneNodes,
-}
-
-impl fmt::Debug for Gateway {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Gateway").field("admin", &self.admin).finish_non_exhaustive()
-    }
 }
 
 impl Gateway {

@@ -273,15 +273,6 @@ impl SpiffeId {
     pub fn is_reserved(&self) -> bool {
         self.path().split('/').next() == Some("rialto")
     }
-
-    /// The namespace of a workload identity.
-    pub fn namespace(&self) -> Option<Namespace> {
-        let mut segments = self.path().split('/');
-        match (segments.next(), segments.next()) {
-            (Some("ns"), Some(namespace)) => namespace.parse().ok(),
-            _ => None,
-        }
-    }
 }
 
 /// The role of a Rialto component, as it appears in its SPIFFE ID.

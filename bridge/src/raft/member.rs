@@ -563,14 +563,3 @@ fn handle_step_error(from: MemberId, error: StepError) -> Result<(), FatalError>
     tracing::debug!(%from, %error, "dropped a raft message");
     Ok(())
 }
-
-impl std::fmt::Debug for Replica {
-    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter
-            .debug_struct("Replica")
-            .field("id", &self.id)
-            .field("applied", &self.applied)
-            .field("node", &self.node)
-            .finish_non_exhaustive()
-    }
-}

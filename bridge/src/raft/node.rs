@@ -18,7 +18,7 @@ use raft::eraftpb::{
     ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2, ConfState, Entry,
     HardState, Message, MessageType,
 };
-use raft::{ProgressState, RawNode, ReadOnlyOption, Ready, SnapshotStatus, StateRole, Storage};
+use raft::{ProgressState, RawNode, ReadOnlyOption, Ready, SnapshotStatus, StateRole};
 
 use super::encoding::{
     Committed, OutgoingRaftMessage, RequestId, committed_entry, encode_messages,
@@ -476,18 +476,6 @@ impl RaftNode {
             return Err(MembershipError::Behind { member, entries: behind });
         }
         Ok(())
-    }
-}
-
-impl std::fmt::Debug for RaftNode {
-    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter
-            .debug_struct("RaftNode")
-            .field("member", &self.member)
-            .field("term", &self.term())
-            .field("role", &self.role())
-            .field("last", &self.raw.store().last_index())
-            .finish_non_exhaustive()
     }
 }
 

@@ -205,16 +205,6 @@ pub enum RouteTarget<'a> {
     Remote { cluster: &'a ClusterName, gateway: &'a InstanceId, address: SocketAddr },
 }
 
-impl<'a> RouteTarget<'a> {
-    /// The exclusion that makes a retry go elsewhere.
-    pub fn as_excluded(self) -> Excluded<'a> {
-        match self {
-            RouteTarget::Local { endpoint } => Excluded::Endpoint(endpoint),
-            RouteTarget::Remote { cluster, gateway, .. } => Excluded::Gateway { cluster, gateway },
-        }
-    }
-}
-
 impl fmt::Display for RouteTarget<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -67,7 +67,6 @@ fn reserved_identities_are_distinguished_from_workloads() {
     assert!(odd.as_component().is_none() && odd.is_reserved());
     let workload: SpiffeId = "spiffe://east/ns/books/sa/reviews".parse().expect("valid");
     assert!(!workload.is_reserved());
-    assert_eq!(workload.namespace().map(|n| n.to_string()), Some("books".to_string()));
 }
 
 #[test]

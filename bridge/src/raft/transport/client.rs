@@ -2,7 +2,6 @@
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
-use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
@@ -96,12 +95,6 @@ impl Peers for GrpcPeers {
         let mut tasks = lock(&self.tasks);
         while tasks.running.try_join_next().is_some() {}
         tasks.running.spawn_on(transfer, &self.runtime);
-    }
-}
-
-impl fmt::Debug for GrpcPeers {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.debug_struct("GrpcPeers").finish_non_exhaustive()
     }
 }
 

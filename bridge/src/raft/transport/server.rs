@@ -1,6 +1,5 @@
 //! The gRPC service that receives Raft traffic from the other nodes.
 
-use std::fmt;
 use std::pin::Pin;
 use std::sync::Arc;
 
@@ -44,12 +43,6 @@ impl RaftService {
         (self.identify)(request.extensions()).ok_or_else(|| {
             Status::permission_denied("only control plane nodes may call this service")
         })
-    }
-}
-
-impl fmt::Debug for RaftService {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.debug_struct("RaftService").finish_non_exhaustive()
     }
 }
 

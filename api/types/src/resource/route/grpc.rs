@@ -109,11 +109,6 @@ fn is_grpc_filter(kind: HttpFilterKind) -> bool {
 }
 
 impl GrpcRule {
-    /// Whether the rule only picks a backend: no filters or session persistence.
-    pub fn is_plain(&self) -> bool {
-        self.filters.is_empty() && self.session_persistence.is_none()
-    }
-
     fn to_http(&self) -> HttpRule {
         let condition = |condition: &GrpcMatch| HttpMatch {
             path: condition.method.as_ref().map(GrpcMethodMatch::to_path),
