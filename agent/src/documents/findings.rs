@@ -6,6 +6,7 @@ use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::id::{InstanceId, ServiceName};
 
 use crate::aggregate::CheckTarget;
+use crate::discovery::state::summarize;
 use crate::limits;
 
 /// Returns one finding for the registry errors and one for each service with failing endpoints.
@@ -20,7 +21,7 @@ pub(super) fn collect(
             true => "the last good one stays in service",
             false => "the agent has not read a valid one since its start",
         };
-        let text = format!("{effect}: {}", join_truncated(errors));
+        let text = format!("{effect}: {}", summarize(errors));
         let finding = Finding::new("registry", FindingLevel::Failed, text);
         findings.push(finding.with_fix("correct it; the agent reloads it automatically"));
     }
@@ -31,7 +32,7 @@ pub(super) fn collect(
     let warnings =
         services.iter().take(limits::FAILING_SERVICES_SHOWN_MAX).map(|(service, why)| {
             let about = format!("service {service}");
-            Finding::new(&about, FindingLevel::Warning, join_truncated(why))
+            Finding::new(&about, FindingLevel::Warning, summarize(why))
         });
     findings.extend(warnings);
     findings
@@ -39,7 +40,7 @@ pub(super) fn collect(
 
 /// Reports skipped objects, which do not affect any others.
 pub(super) fn skipped_objects(objects: &[String]) -> Option<Finding> {
-    let text = || format!("left out: {}", join_truncated(objects));
+    let text = || format!("left out: {}", summarize(objects));
     let fix = "correct or delete them; all other objects are in service";
     let finding = || Finding::new("objects", FindingLevel::Warning, text()).with_fix(fix);
     (!objects.is_empty()).then(finding)
@@ -50,15 +51,6 @@ pub(super) fn duplicate_id(id: &InstanceId) -> Finding {
     let text = "gateways at several addresses have this id, and only the newest gets calls";
     Finding::new(&format!("gateway {id}"), FindingLevel::Warning, text)
         .with_fix("give each gateway an `id` and a data directory of its own")
-}
-
-fn join_truncated(texts: &[String]) -> String {
-    let shown = texts.iter().take(limits::FINDING_ITEMS_MAX).cloned().collect::<Vec<_>>();
-    let shown = shown.join("; ");
-    match texts.len().saturating_sub(limits::FINDING_ITEMS_MAX) {
-        0 => shown,
-        more => format!("{shown}; and {more} more"),
-    }
 }
 
 #[cfg(test)]

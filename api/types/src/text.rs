@@ -1,5 +1,5 @@
-//! Decodes text files that users write. Windows programs save UTF-16, or UTF-8 with a byte order
-//! mark.
+//! Decodes text files that users write, and shortens lists in messages. Windows programs save
+//! UTF-16, or UTF-8 with a byte order mark.
 
 mod parse_errors;
 
@@ -52,6 +52,16 @@ pub fn find_nbsp_indent(text: &str) -> Option<usize> {
         indent.into_iter().any(|letter| letter == '\u{a0}')
     };
     text.lines().position(is_odd).map(|at| at + 1)
+}
+
+/// Joins the first `shown_max` items and counts the rest. The replicated state stores such lists,
+/// so the wording must not change.
+pub fn abbreviate<T: ToString>(items: &[T], shown_max: usize) -> String {
+    let shown = items.iter().take(shown_max).map(T::to_string).collect::<Vec<_>>().join(", ");
+    match items.len().saturating_sub(shown_max) {
+        0 => shown,
+        more => format!("{shown} and {more} more"),
+    }
 }
 
 #[cfg(test)]

@@ -30,7 +30,7 @@ mod policies;
 mod service;
 mod services;
 pub(crate) mod stats;
-pub(crate) mod text;
+mod text;
 mod topology;
 
 use rialto_control::liveness::AgentReport;

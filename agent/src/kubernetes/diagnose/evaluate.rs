@@ -6,6 +6,7 @@ use crate::limits;
 use rialto_types::error::Chain;
 use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::id::{ClusterName, InstanceId};
+use rialto_types::text::abbreviate;
 use serde::Deserialize;
 
 use super::SourceAddresses;
@@ -165,7 +166,7 @@ fn check_imports(status: &ImportHealth) -> Finding {
     if status.unsupported.is_empty() {
         return good(ABOUT, "all imported ports are supported");
     }
-    let unsupported = join_truncated(&status.unsupported);
+    let unsupported = abbreviate(&status.unsupported, limits::FINDING_ITEMS_MAX);
     let text = format!("gateways carry TCP and UDP only: {unsupported} are unreachable");
     let fix = "reach these services by a TCP port";
     Finding::new(ABOUT, FindingLevel::Warning, text).with_fix(fix)
@@ -187,20 +188,11 @@ fn check_headless(
     let clusters: Vec<String> = unreached.iter().map(of).collect();
     let text = format!(
         "pods of {} are unreachable from this cluster, and so are their headless services",
-        join_truncated(&clusters)
+        abbreviate(&clusters, limits::FINDING_ITEMS_MAX)
     );
     Some(Finding::new(ABOUT, FindingLevel::Warning, text).with_fix(
         "route the clusters' pod networks to each other, or export a Service with a cluster IP",
     ))
-}
-
-/// Joins the first few items and counts the rest.
-fn join_truncated(texts: &[String]) -> String {
-    let shown = &texts[..texts.len().min(limits::FINDING_ITEMS_MAX)];
-    match texts.len() - shown.len() {
-        0 => shown.join(", "),
-        more => format!("{} and {more} more", shown.join(", ")),
-    }
 }
 
 fn check_gateways(facts: &ClusterFacts) -> Finding {

@@ -97,13 +97,7 @@ fn or_none(revision: &Option<Revision>) -> String {
 
 /// Joins the first few names and counts the rest.
 pub(super) fn abbreviate<T: ToString>(names: &[T]) -> String {
-    let shown: Vec<String> =
-        names.iter().take(limits::NAMES_SHOWN_MAX).map(ToString::to_string).collect();
-    let shown = shown.join(", ");
-    match names.len().saturating_sub(limits::NAMES_SHOWN_MAX) {
-        0 => shown,
-        more => format!("{shown} and {more} more"),
-    }
+    rialto_types::text::abbreviate(names, limits::NAMES_SHOWN_MAX)
 }
 
 impl ApplyError {

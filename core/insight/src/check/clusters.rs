@@ -10,6 +10,7 @@ use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, InstanceId, Role};
 use rialto_types::object::Document;
 use rialto_types::resource::cluster::{ClusterSpec, ClusterStatus, ContactState};
+use rialto_types::text::abbreviate;
 use rialto_types::traffic::{LinkRates, TrafficSummary};
 use serde::Deserialize as _;
 
@@ -18,7 +19,6 @@ use super::{CheckOutcome, Level};
 use crate::connectivity::{EdgeProcesses, addresses, connection_fix, relays, relays_text};
 use crate::limits;
 use crate::view::clock_skew;
-use crate::view::text::abbreviate;
 
 const INSIDE: &str = "inside the clusters";
 const BETWEEN: &str = "between the clusters";

@@ -6,10 +6,10 @@ use rialto_types::error::Code;
 use rialto_types::id::ClusterName;
 use rialto_types::resource::service::ServiceStatus;
 use rialto_types::resource::stateful::ClusterPinning;
+use rialto_types::text::abbreviate;
 
 use super::{CheckOutcome, CheckedService, Level, text};
 use crate::limits;
-use crate::view::text::abbreviate;
 
 const STATEFUL: &str = "stateful services";
 

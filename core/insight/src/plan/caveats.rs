@@ -7,6 +7,7 @@ use rialto_types::api::plan::{Caveat, CaveatKind};
 use rialto_types::id::{ClusterName, ServiceName};
 use rialto_types::resource::policy::Algorithm;
 use rialto_types::snapshot::Snapshot;
+use rialto_types::text::abbreviate;
 
 use crate::limits;
 
@@ -32,12 +33,9 @@ pub(super) enum Limitation {
 
 impl Limitation {
     pub(super) fn caveat(self, services: BTreeSet<ServiceName>) -> Caveat {
-        let more = services.len().saturating_sub(limits::PLAN_NAMES_MAX);
-        let services: Vec<_> = services.into_iter().take(limits::PLAN_NAMES_MAX).collect();
-        let mut names = services.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-        if more > 0 {
-            names += &format!(" and {more} more");
-        }
+        let mut services = Vec::from_iter(services);
+        let names = abbreviate(&services, limits::PLAN_NAMES_MAX);
+        services.truncate(limits::PLAN_NAMES_MAX);
         let (kind, text) = self.describe();
         Caveat { kind, services, text: format!("{text}: {names}.") }
     }

@@ -3,6 +3,7 @@
 use rialto_control::liveness::GatewayPresence;
 use rialto_types::id::ClusterName;
 use rialto_types::resource::cluster::{ComponentContact, ContactState};
+use rialto_types::text::abbreviate;
 use rialto_types::traffic::Rates;
 use rialto_types::view::{Level, LevelCounts};
 
@@ -184,18 +185,18 @@ fn level_by_endpoints(cells: &[ClusterCell<'_>]) -> (Level, String) {
         let reporting = counted.iter().filter(|it| it.is_agent_connected && it.endpoints.is_some());
         let unconfirmed: Vec<String> = reporting.filter_map(describe).collect();
         if !unconfirmed.is_empty() {
-            return (Level::Unknown, text::abbreviate(&unconfirmed, 2));
+            return (Level::Unknown, abbreviate(&unconfirmed, 2));
         }
         let names: Vec<String> = counted.iter().map(|cell| cell.cluster.to_string()).collect();
-        return (Level::Unknown, format!("no health reports from {}", text::abbreviate(&names, 2)));
+        return (Level::Unknown, format!("no health reports from {}", abbreviate(&names, 2)));
     }
     let worse: Vec<String> = known.iter().filter_map(describe).collect();
     let is_all_failing = known.iter().all(|cell| cell.endpoints_level() == Level::Failing);
     if is_all_failing && known.len() == counted.len() {
-        return (Level::Failing, format!("no endpoint can serve: {}", text::abbreviate(&worse, 2)));
+        return (Level::Failing, format!("no endpoint can serve: {}", abbreviate(&worse, 2)));
     }
     if !worse.is_empty() {
-        return (Level::Degraded, text::abbreviate(&worse, 2));
+        return (Level::Degraded, abbreviate(&worse, 2));
     }
     let endpoints: u64 = known.iter().filter_map(|c| c.endpoints).map(|e| u64::from(e.1)).sum();
     let endpoints =

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rialto_types::id::{ClusterName, Role, ServiceName};
 use rialto_types::resource::cluster::SubscriberStatus;
+use rialto_types::text::abbreviate;
 use rialto_types::traffic::{LinkRates, Rates};
 use rialto_types::view::Level;
 use rialto_types::view::topology::{ClusterLink, GatewayLink};
@@ -164,7 +165,6 @@ impl LinkTraffic<'_> {
             true => Level::Failing,
             false => Level::Degraded,
         };
-        (!names.is_empty())
-            .then(|| (level, format!("calls to {} fail", text::abbreviate(&names, 2))))
+        (!names.is_empty()).then(|| (level, format!("calls to {} fail", abbreviate(&names, 2))))
     }
 }

@@ -4,6 +4,7 @@ use rialto_control::saturate::millis;
 use rialto_control::state::State;
 use rialto_types::api::HistoryEntry;
 use rialto_types::error::Problem;
+use rialto_types::text::abbreviate;
 use rialto_types::traffic::check_window;
 use rialto_types::view::Level;
 use rialto_types::view::clusters::ClusterCard;
@@ -165,7 +166,7 @@ impl FederationView {
         let drained = self.cards.values().filter(|card| card.drained);
         let drained: Vec<String> = drained.map(|card| card.name.to_string()).collect();
         if !drained.is_empty() {
-            parts.push(format!("{} drained", text::abbreviate(&drained, 3)));
+            parts.push(format!("{} drained", abbreviate(&drained, 3)));
         }
         let omitted = parts.len().saturating_sub(limits::VIEW_SENTENCE_PARTS_MAX);
         parts.truncate(limits::VIEW_SENTENCE_PARTS_MAX);

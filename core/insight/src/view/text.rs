@@ -45,15 +45,6 @@ pub(super) fn format_ports(ports: &[ServicePort]) -> String {
     ports.iter().map(port).collect::<Vec<_>>().join(", ")
 }
 
-/// Joins the first `shown_max` items and counts the rest.
-pub(crate) fn abbreviate(items: &[String], shown_max: usize) -> String {
-    let shown = items.iter().take(shown_max).cloned().collect::<Vec<_>>().join(", ");
-    match items.len().saturating_sub(shown_max) {
-        0 => shown,
-        more => format!("{shown} and {more} more"),
-    }
-}
-
 /// Whether every word of `search` occurs in the text, ignoring case.
 pub(super) fn has_words(text: &str, search: &str) -> bool {
     let text = text.to_lowercase();
