@@ -11,7 +11,7 @@
 //! depends only on what it touches.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use rialto_control::compile::{Compilation, EntrySource};
 use rialto_control::state::State;
@@ -24,6 +24,7 @@ use tokio::sync::{Notify, watch};
 
 use crate::blocking::run_blocking;
 use crate::limits;
+use crate::mutex::lock;
 use crate::store::Store;
 
 mod cursor;
@@ -218,10 +219,6 @@ impl PublisherState {
             }
         }
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@
 //! Unreported data is absent or listed as a [`ReportingGap`], never zero.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use schemars::JsonSchema;
@@ -322,7 +323,10 @@ impl TrafficQuery {
 
 /// Checks that a window is within the retained statistics.
 pub fn check_window(over: Duration) -> Result<Duration, Problem> {
-    let bounds = limits::TRAFFIC_INTERVAL..=limits::TRAFFIC_WINDOW_MAX;
+    check_over(over, limits::TRAFFIC_INTERVAL..=limits::TRAFFIC_WINDOW_MAX)
+}
+
+fn check_over(over: Duration, bounds: RangeInclusive<Duration>) -> Result<Duration, Problem> {
     if bounds.contains(&over) {
         return Ok(over);
     }

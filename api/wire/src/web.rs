@@ -62,13 +62,18 @@ pub fn tls_config(ca_file: Option<&Path>, protocol: &[u8]) -> Result<Arc<ClientC
     if roots.is_empty() {
         return Err(Error::NoAnchors);
     }
+    Ok(Arc::new(tls_config_with_roots(roots, protocol)))
+}
+
+/// Verifies servers by host name, with the given roots.
+pub fn tls_config_with_roots(roots: RootCertStore, protocol: &[u8]) -> ClientConfig {
     let mut config = ClientConfig::builder_with_provider(crypto::provider().clone())
         .with_safe_default_protocol_versions()
         .expect("the provider knows TLS 1.2 and 1.3")
         .with_root_certificates(roots)
         .with_no_client_auth();
     config.alpn_protocols = vec![protocol.to_vec()];
-    Ok(Arc::new(config))
+    config
 }
 
 fn read_anchors(path: &Path) -> Result<Vec<CertificateDer<'static>>, Error> {

@@ -12,7 +12,7 @@ use hickory_server::net::tls::tls_exchange;
 use hickory_server::net::xfer::DnsExchange;
 use hickory_server::net::{DnsHandle, NetError};
 use hickory_server::proto::op::{DnsRequest, DnsRequestOptions, Message};
-use rialto_wire::identity::crypto;
+use rialto_wire::web;
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, RootCertStore};
 use tokio::sync::Mutex;
@@ -128,13 +128,7 @@ fn verify_response(answer: Vec<u8>, query: &DnsQuery) -> Result<Vec<u8>, Error> 
 }
 
 fn config(roots: RootCertStore) -> ClientConfig {
-    let mut config = ClientConfig::builder_with_provider(crypto::provider().clone())
-        .with_safe_default_protocol_versions()
-        .expect("the provider knows TLS 1.2 and 1.3")
-        .with_root_certificates(roots)
-        .with_no_client_auth();
-    config.alpn_protocols = vec![b"dot".to_vec()];
-    config
+    web::tls_config_with_roots(roots, b"dot")
 }
 
 /// The host's root certificates, or those in the file that `SSL_CERT_FILE` names.

@@ -5,9 +5,9 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::Series;
+use super::{Series, check_over};
 use crate::duration;
-use crate::error::{Code, Problem};
+use crate::error::Problem;
 use crate::id::{ClusterName, ServiceName};
 use crate::limits;
 
@@ -29,15 +29,7 @@ pub struct TrafficHistoryQuery {
 
 impl TrafficHistoryQuery {
     pub fn check(&self) -> Result<(), Problem> {
-        let bounds = limits::TRAFFIC_WINDOW_MAX..=limits::TRAFFIC_HISTORY_MAX;
-        if bounds.contains(&self.over) {
-            return Ok(());
-        }
-        let text = format!("`over` is {}", duration::format(self.over));
-        let min = duration::format(*bounds.start());
-        let max = duration::format(*bounds.end());
-        let expected = format!("{min} to {max}");
-        Err(Problem::new(Code::BadQuery, text).with_field("over").with_expected(expected))
+        check_over(self.over, limits::TRAFFIC_WINDOW_MAX..=limits::TRAFFIC_HISTORY_MAX).map(drop)
     }
 }
 

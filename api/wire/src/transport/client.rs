@@ -49,14 +49,7 @@ pub enum Error {
 impl Error {
     /// Finds a connect error in another error's source chain. If there is one, nothing was sent.
     pub fn find<'a>(error: &'a (dyn std::error::Error + 'static)) -> Option<&'a Self> {
-        let mut next = Some(error);
-        while let Some(error) = next {
-            if let Some(found) = error.downcast_ref::<Self>() {
-                return Some(found);
-            }
-            next = error.source();
-        }
-        None
+        std::iter::successors(Some(error), |error| error.source()).find_map(|it| it.downcast_ref())
     }
 }
 
