@@ -146,7 +146,8 @@ impl Federation {
         let socket = path("agent.sock");
         let introducer = BootstrapSource::Socket(socket);
         // Each agent listens on its own port, which is returned with the first certificate.
-        let enrolled = enroll::bootstrap(&introducer, Role::Gateway, &"gw-1".parse()?).await?;
+        let own = enroll::LocalComponent::new(Role::Gateway, "gw-1".parse()?);
+        let enrolled = enroll::bootstrap(&introducer, &own).await?;
         let agent = enrolled.contacts.agent.clone().context("an address")?;
         let expected = ExpectedPeer::Component { domain: trust_domain(cluster), role: Role::Agent };
         let identity = Identity::new(enrolled.svid, enrolled.bundle);

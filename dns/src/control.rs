@@ -20,7 +20,7 @@ use rialto_types::id::Role;
 use rialto_types::local::LocalTable;
 use rialto_types::snapshot::Snapshot;
 use rialto_wire::admin::{self, Admin};
-use rialto_wire::enroll::{self, IdentityDir};
+use rialto_wire::enroll::{self, IdentityDir, LocalComponent};
 use rialto_wire::identity::Identity;
 use rialto_wire::subscribe::{self, ConfigHandler, HandlerError, UsedImports};
 use tokio::net::TcpListener;
@@ -185,10 +185,10 @@ async fn run_subscriptions(
     config: &Config,
 ) -> anyhow::Result<()> {
     let dir = IdentityDir::new(config.data_folder.join("identity"));
-    let id = config.id()?;
+    let own = LocalComponent::new(Role::Dns, config.id()?.clone());
     let source = config.bootstrap_source()?;
     let grace = config.certificate_grace;
-    let enrolled = enroll::load_or_bootstrap(&dir, &source, Role::Dns, id, grace).await;
+    let enrolled = enroll::load_or_bootstrap(&dir, &source, &own, grace).await;
     let enrolled = enrolled.context("no identity for this DNS proxy")?;
     let identity = Identity::new(enrolled.svid, enrolled.bundle).with_grace(grace);
     control.identity.get_or_init(|| identity.clone());

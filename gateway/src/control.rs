@@ -117,7 +117,7 @@ impl Gateway {
         let grace = config.certificate_grace;
         let own = edge.map(|edge| LocalComponent::edge(edge.gateway.clone(), id.clone()));
         let own = own.unwrap_or_else(|| LocalComponent::new(Role::Gateway, id.clone()));
-        let enrolled = enroll::load_or_bootstrap_component(&identity_dir, &introducer, &own, grace);
+        let enrolled = enroll::load_or_bootstrap(&identity_dir, &introducer, &own, grace);
         let enrolled = enrolled.await.context("no identity for this gateway")?;
         let contacts = enrolled.contacts;
         let cluster = contacts.cluster.clone().context("the identity is of no cluster")?;

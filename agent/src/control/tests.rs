@@ -288,7 +288,8 @@ async fn a_fleet_joins_reports_and_feeds_its_gateways() {
     let introducer = enroll::BootstrapSource::Socket(socket);
     let role = Role::Gateway;
     let grace = Duration::ZERO;
-    let enrolled = enroll::load_or_bootstrap(&identity_dir, &introducer, role, &id, grace);
+    let own = enroll::LocalComponent::new(role, id);
+    let enrolled = enroll::load_or_bootstrap(&identity_dir, &introducer, &own, grace);
     let enrolled = enrolled.await.expect("a certificate");
     let agent_address = enrolled.contacts.agent.clone().expect("an address");
     let domain = "east.rialto".parse().expect("a domain");
@@ -367,7 +368,7 @@ async fn an_edge_enrols_and_gets_its_listeners_but_no_callers() {
     let id: InstanceId = "one".parse().expect("an id");
     let component = enroll::LocalComponent::edge("books/public".parse().expect("a name"), id);
     let source = enroll::BootstrapSource::Socket(folder.join("agent.sock"));
-    let enrolled = enroll::bootstrap_component(&source, &component).await.expect("a certificate");
+    let enrolled = enroll::bootstrap(&source, &component).await.expect("a certificate");
     assert_eq!(enrolled.svid.id().path(), "rialto/edge/books/public/one");
     let address = enrolled.contacts.agent.clone().expect("an address");
     let identity = Identity::new(enrolled.svid, enrolled.bundle);

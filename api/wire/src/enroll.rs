@@ -369,17 +369,8 @@ impl LocalComponent {
     }
 }
 
-/// [`bootstrap_component`] for a gateway or DNS proxy.
-pub async fn bootstrap(
-    source: &BootstrapSource,
-    role: Role,
-    id: &InstanceId,
-) -> Result<Enrolled, Error> {
-    bootstrap_component(source, &LocalComponent::new(role, id.clone())).await
-}
-
 /// Requests a component's first certificate from its agent, retrying until the agent responds.
-pub async fn bootstrap_component(
+pub async fn bootstrap(
     source: &BootstrapSource,
     component: &LocalComponent,
 ) -> Result<Enrolled, Error> {
@@ -419,20 +410,9 @@ pub async fn bootstrap_component(
     Ok(enrolled)
 }
 
-/// [`load_or_bootstrap_component`] for a gateway or DNS proxy.
-pub async fn load_or_bootstrap(
-    dir: &IdentityDir,
-    source: &BootstrapSource,
-    role: Role,
-    id: &InstanceId,
-    grace: Duration,
-) -> Result<Enrolled, Error> {
-    load_or_bootstrap_component(dir, source, &LocalComponent::new(role, id.clone()), grace).await
-}
-
 /// Returns the identity stored in `dir`. Requests a new one from the agent if there is none, or if
 /// it expired more than `grace` ago.
-pub fn load_or_bootstrap_component<'a>(
+pub fn load_or_bootstrap<'a>(
     dir: &'a IdentityDir,
     source: &'a BootstrapSource,
     component: &'a LocalComponent,
@@ -445,7 +425,7 @@ pub fn load_or_bootstrap_component<'a>(
                 return Ok(stored);
             }
         }
-        let enrolled = bootstrap_component(source, component).await?;
+        let enrolled = bootstrap(source, component).await?;
         dir.store(&enrolled)?;
         Ok(enrolled)
     })

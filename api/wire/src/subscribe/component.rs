@@ -115,7 +115,7 @@ async fn rejoin(link: AgentLink, source: BootstrapSource, identity: Identity, di
             continue;
         }
         let enrolled = tokio::select! {
-            enrolled = enroll::bootstrap_component(&source, &component) => enrolled,
+            enrolled = enroll::bootstrap(&source, &component) => enrolled,
             () = link.wait_connected() => continue,
         };
         match enrolled {
