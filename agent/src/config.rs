@@ -47,7 +47,6 @@ pub struct Config {
     #[serde(default = "certificate_grace_default", with = "duration")]
     pub certificate_grace: Duration,
     /// Enables edge gateways outside Kubernetes.
-    #[serde(default)]
     pub edge: Option<EdgeFilesConfig>,
 }
 
@@ -108,7 +107,6 @@ pub struct KubernetesConfig {
     #[serde(default)]
     pub server: ApiServerConfig,
     /// Enables edge gateways. Requires mode `Control`.
-    #[serde(default)]
     pub edge: Option<EdgePodsConfig>,
 }
 

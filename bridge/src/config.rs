@@ -28,21 +28,17 @@ pub struct Config {
     #[serde(default = "listen_default")]
     pub listen: SocketAddr,
     /// The `HOST:PORT` at which others reach `listen`. Defaults to `listen`.
-    #[serde(default)]
     pub advertise: Option<String>,
     /// The `HOST:PORT` at which the other nodes reach `listen`. If set, clusters are given only
     /// `advertise`, which must then reach any node, for example through a load balancer.
-    #[serde(default)]
     pub peer_advertise: Option<String>,
     /// The REST API: plain HTTP on loopback, TLS elsewhere.
     #[serde(default = "rest_default")]
     pub rest: SocketAddr,
     /// A second listener for the REST API, always with TLS.
-    #[serde(default)]
     pub rest_remote: Option<SocketAddr>,
     /// The certificate that the REST API presents to browsers and other clients that send a host
     /// name. Defaults to the node's own certificate, which has no host name.
-    #[serde(default)]
     pub rest_tls: Option<CertificateFiles>,
     /// Serves `/livez`, `/readyz` and `/metrics`. Defaults to loopback, because it needs no token.
     #[serde(default = "admin_default")]
@@ -51,19 +47,14 @@ pub struct Config {
     #[serde(default = "data_default")]
     pub data: PathBuf,
     /// A file with the join token, read once. The first node needs none.
-    #[serde(default)]
     pub join_token_file: Option<PathBuf>,
     /// A file (mode 0600) to which the first start writes the admin token, besides printing it.
-    #[serde(default)]
     pub admin_token_file: Option<PathBuf>,
     /// A file with the admin token. A new federation uses it instead of generating one.
-    #[serde(default)]
     pub given_token_file: Option<PathBuf>,
     /// The other nodes, which this node joins automatically when its data directory is empty.
-    #[serde(default)]
     pub group: Option<PeerGroup>,
     /// A backup to restore, instead of creating a federation, when the data directory is empty.
-    #[serde(default)]
     pub restore_from: Option<PathBuf>,
     /// The lifetime of the certificates that this node issues. They are renewed at half of it. Use
     /// the same value on every node.
@@ -74,16 +65,13 @@ pub struct Config {
     #[serde(default = "certificate_grace_default", with = "duration")]
     pub certificate_grace: Duration,
     /// Single sign-on by OpenID Connect.
-    #[serde(default)]
     pub oidc: Option<OidcConfig>,
     /// Where this node writes its audit log.
     #[serde(default)]
     pub audit_log: AuditLogTarget,
     /// The OTLP collector for `auditLog: otlp`.
-    #[serde(default)]
     pub otlp: Option<OtlpCollector>,
     /// A Prometheus server that is queried for traffic metrics older than the nodes keep.
-    #[serde(default)]
     pub prometheus: Option<ExternalServer>,
 }
 

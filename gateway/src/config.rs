@@ -29,23 +29,18 @@ pub use rialto_gateway_http::config::{Http1Config, Http2Config, HttpConfig, Inva
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Config {
     /// This gateway's name, unique within its cluster. Can also be set with `--id` or `RIALTO_ID`.
-    #[serde(default)]
     pub id: Option<InstanceId>,
     /// Directory for the certificate and the last good snapshot and local table.
     pub data_folder: PathBuf,
     /// The agent's Unix socket, from which the gateway gets its first certificate.
-    #[serde(default)]
     pub agent_socket: Option<PathBuf>,
     /// The agent's network address, used in Kubernetes instead of `agentSocket`.
-    #[serde(default)]
     pub agent: Option<AgentService>,
     pub tunnel: TunnelConfig,
     /// Number of worker threads. Defaults to the number of cores available to the process.
-    #[serde(default)]
     pub workers: Option<usize>,
     /// Total size of the buffers of all flows. Defaults to a quarter of the container's memory
     /// limit, or 256 MiB if there is no limit.
-    #[serde(default)]
     pub memory_budget_bytes: Option<usize>,
     #[serde(default)]
     pub capture: CaptureMode,
@@ -64,11 +59,9 @@ pub struct Config {
     #[serde(default)]
     pub access_log: AccessLogTarget,
     /// The OTLP collector that receives traces, and the access log with `accessLog: otlp`.
-    #[serde(default)]
     pub otlp: Option<OtlpCollector>,
     /// Sampling rate, from 0 to 1, for requests that arrive without a trace context. If unset,
     /// tracing is off. If set, failed requests are always traced.
-    #[serde(default)]
     pub trace_share: Option<SampleRate>,
     /// On shutdown, the gateway fails its readiness check and keeps listening until Kubernetes
     /// stops sending it connections, but no longer than this.
@@ -91,7 +84,6 @@ pub struct TunnelConfig {
     /// Address to listen on, for both UDP and TCP.
     pub listen: SocketAddr,
     /// The address that other clusters dial. Defaults to `listen`.
-    #[serde(default)]
     pub advertise: Option<SocketAddr>,
     /// For a gateway that nobody can dial: it accepts no connections, and the ones that it opens
     /// carry calls in both directions.
@@ -103,7 +95,6 @@ pub struct TunnelConfig {
     pub carriers: TransportMode,
     /// The TCP address that other clusters dial if UDP is blocked. Defaults to the UDP address and
     /// port.
-    #[serde(default)]
     pub advertise_tcp: Option<SocketAddr>,
     #[serde(default = "mtu_default")]
     pub mtu_max: u16,

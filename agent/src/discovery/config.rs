@@ -143,14 +143,10 @@ pub struct SourceConfig {
     #[serde(default = "restart_grace_default", with = "duration")]
     pub restart_grace: Duration,
     /// Writes other clusters' services into the registry.
-    #[serde(default)]
     pub publish: Option<PublishConfig>,
     // The kinds of registry.
-    #[serde(default)]
     pub consul: Option<ConsulConfig>,
-    #[serde(default)]
     pub eureka: Option<EurekaConfig>,
-    #[serde(default)]
     pub zookeeper: Option<ZookeeperConfig>,
 }
 

@@ -27,13 +27,10 @@ pub struct ConsulConfig {
     /// Agents or servers of one datacenter, such as `http://127.0.0.1:8500`.
     pub urls: Vec<BaseUrl>,
     /// A file with an ACL token.
-    #[serde(default)]
     pub token_file: Option<PathBuf>,
     /// CA certificates in PEM. Defaults to the system's.
-    #[serde(default)]
     pub ca_file: Option<PathBuf>,
     /// Defaults to that of the agent that is asked.
-    #[serde(default)]
     pub datacenter: Option<String>,
 }
 

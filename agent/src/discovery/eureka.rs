@@ -28,10 +28,8 @@ mod tests;
 pub struct EurekaConfig {
     /// Servers that replicate to each other, as in a client's `defaultZone`.
     pub urls: Vec<BaseUrl>,
-    #[serde(default)]
     pub ca_file: Option<PathBuf>,
     /// A file with `USER:PASSWORD`.
-    #[serde(default)]
     pub basic_auth_file: Option<PathBuf>,
     #[serde(default = "poll_interval_default", with = "duration")]
     pub poll_interval: Duration,

@@ -28,7 +28,6 @@ pub struct ZookeeperConfig {
     /// `HOST:PORT` of the servers of one ensemble.
     pub servers: Vec<String>,
     /// A file with `USER:PASSWORD` for the scheme `digest`.
-    #[serde(default)]
     pub digest_file: Option<PathBuf>,
     /// Where Curator, Spring Cloud and Dubbo 3 register applications.
     #[serde(default = "services_path_default")]

@@ -102,10 +102,8 @@ pub struct ExternalServer {
     pub url: BaseUrl,
     /// A file with request headers, such as a token, as lines of `NAME: VALUE`. It is read for each
     /// request.
-    #[serde(default)]
     pub headers_file: Option<PathBuf>,
     /// CA certificates in PEM for verifying the server. Defaults to the system's.
-    #[serde(default)]
     pub ca_file: Option<PathBuf>,
 }
 

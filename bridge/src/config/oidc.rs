@@ -19,10 +19,8 @@ pub struct OidcConfig {
     pub issuer: String,
     pub client_id: String,
     /// A file with the client secret, read for each use. A public client has none.
-    #[serde(default)]
     pub client_secret_file: Option<PathBuf>,
     /// CA certificates in PEM for verifying the provider. Defaults to the system's.
-    #[serde(default)]
     pub ca_file: Option<PathBuf>,
     /// The address at which browsers reach the web UI.
     pub external_url: BaseUrl,

@@ -26,12 +26,9 @@ use crate::limits;
 pub struct EdgeConfig {
     /// The Gateway that this process serves, as `NAMESPACE/NAME`.
     pub gateway: GatewayName,
-    #[serde(default)]
     pub id: Option<InstanceId>,
     pub data_folder: PathBuf,
-    #[serde(default)]
     pub agent_socket: Option<PathBuf>,
-    #[serde(default)]
     pub agent: Option<AgentService>,
     /// The addresses on which every listener binds its port. Defaults to all, of both families.
     #[serde(default = "addresses_default")]
@@ -44,9 +41,7 @@ pub struct EdgeConfig {
     pub client_streams_max: NonZeroU32,
     #[serde(default)]
     pub tunnel: EdgeTunnelConfig,
-    #[serde(default)]
     pub workers: Option<usize>,
-    #[serde(default)]
     pub memory_budget_bytes: Option<usize>,
     #[serde(default)]
     pub udp: UdpLimits,
@@ -58,9 +53,7 @@ pub struct EdgeConfig {
     pub admin: SocketAddr,
     #[serde(default)]
     pub access_log: AccessLogTarget,
-    #[serde(default)]
     pub otlp: Option<OtlpCollector>,
-    #[serde(default)]
     pub trace_share: Option<SampleRate>,
     /// On shutdown, the edge fails its readiness check and its health path, and keeps listening for
     /// this long, so that load balancers notice.

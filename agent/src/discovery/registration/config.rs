@@ -20,7 +20,6 @@ pub struct RegistrationConfig {
     #[serde(default = "listen_default")]
     pub listen: SocketAddr,
     /// The server's certificate and key, read for each connection.
-    #[serde(default)]
     pub tls: Option<CertificateFiles>,
     /// Allows an address other than loopback without `tls`. Tokens then cross the network in clear.
     #[serde(default)]

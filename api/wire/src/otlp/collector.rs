@@ -22,10 +22,8 @@ pub struct OtlpCollector {
     pub compression: Compression,
     /// A file with request headers, such as a token, as lines of `NAME: VALUE`. It is read for each
     /// batch.
-    #[serde(default)]
     pub headers_file: Option<PathBuf>,
     /// CA certificates in PEM for verifying the collector. Defaults to the system's.
-    #[serde(default)]
     pub ca_file: Option<PathBuf>,
 }
 
