@@ -230,7 +230,7 @@ pub enum CallerGrouping {
 }
 
 /// Which callers may call which services. It has at most 100 rows and 50 columns.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AccessMatrix {
     pub revision: Revision,
@@ -244,7 +244,7 @@ pub struct AccessMatrix {
 }
 
 /// The workloads of one workspace or namespace.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct CallerGroup {
     /// The column's heading.
@@ -254,7 +254,7 @@ pub struct CallerGroup {
     pub location: Option<Location>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AccessMatrixRow {
     pub service: ServiceName,
@@ -262,7 +262,7 @@ pub struct AccessMatrixRow {
     pub cells: Vec<AccessCell>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AccessCell {
     pub access: CallAccess,

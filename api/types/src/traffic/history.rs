@@ -34,7 +34,7 @@ impl TrafficHistoryQuery {
 }
 
 /// Historical traffic from the configured Prometheus.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "Past")]
 pub struct TrafficHistory {

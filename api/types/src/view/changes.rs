@@ -42,7 +42,7 @@ pub enum ActorFilter {
 }
 
 /// Who changed what, newest first.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "Changes")]
 pub struct ChangesView {
@@ -55,7 +55,7 @@ pub struct ChangesView {
 }
 
 /// One change, in a line.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ChangeLine {
     pub revision: Revision,
@@ -83,7 +83,7 @@ pub struct ChangeLine {
 }
 
 /// Reverts to the state before a change, which also reverts all later changes.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Undo {
     /// The revision to revert to.

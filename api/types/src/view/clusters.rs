@@ -27,7 +27,7 @@ pub struct ClustersQuery {
     pub over: Option<Duration>,
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Clusters {
     pub items: Vec<ClusterCard>,
@@ -38,7 +38,7 @@ pub struct Clusters {
 }
 
 /// A cluster at a glance.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterCard {
     pub name: ClusterName,
@@ -62,7 +62,7 @@ pub struct ClusterCard {
 }
 
 /// A gateway, edge or DNS proxy.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "PartLine")]
 pub struct ComponentSummary {
@@ -88,7 +88,7 @@ pub struct ComponentSummary {
 }
 
 /// The details of one cluster.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterPage {
     pub card: ClusterCard,

@@ -26,7 +26,7 @@ pub struct OverviewQuery {
     pub over: Option<Duration>,
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Overview {
     pub revision: Revision,
@@ -54,7 +54,7 @@ pub struct Overview {
     pub gaps: Vec<ReportingGap>,
 }
 
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct OverviewTraffic {
     /// Absent when unknown.
@@ -69,7 +69,7 @@ pub struct OverviewTraffic {
 }
 
 /// A problem that needs attention.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Attention {
     pub level: Level,

@@ -31,7 +31,7 @@ pub struct ServicePageQuery {
     pub over: Option<Duration>,
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ServicePage {
     pub row: ServiceRow,
@@ -84,7 +84,7 @@ pub struct ServicePage {
 }
 
 /// One section of the traffic policy that gateways apply to a service.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct EffectivePolicy {
     /// The section's field in a TrafficPolicy, such as `breaker`.
@@ -99,7 +99,7 @@ pub struct EffectivePolicy {
 }
 
 /// An injected fault.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct FaultLine {
     /// The fault and the callers that it affects.
@@ -111,7 +111,7 @@ pub struct FaultLine {
 }
 
 /// What is wrong with a service in one cluster.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "Reason")]
 pub struct HealthReason {
@@ -127,7 +127,7 @@ pub struct HealthReason {
 }
 
 /// The addresses by which one cluster reaches the service.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "VirtualIps")]
 pub struct ClusterVirtualIps {
@@ -136,7 +136,7 @@ pub struct ClusterVirtualIps {
 }
 
 /// A port of the service in one cluster.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct EndpointsLine {
     pub cluster: ClusterName,
@@ -159,7 +159,7 @@ pub struct EndpointsLine {
 }
 
 /// The ready endpoints of a headless service, in the clusters that export it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct HeadlessView {
     /// The number of endpoints, including those that are not listed.
@@ -168,7 +168,7 @@ pub struct HeadlessView {
     pub endpoints: Vec<HeadlessEndpointLine>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct HeadlessEndpointLine {
     pub cluster: ClusterName,
@@ -178,7 +178,7 @@ pub struct HeadlessEndpointLine {
 }
 
 /// One rule of a route, in the order in which they are tried.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RouteView {
     /// The rule, as `HTTPRoute books/reviews rule 0`; absent for a service without a route.
@@ -191,7 +191,7 @@ pub struct RouteView {
     pub backends: Vec<BackendView>,
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct BackendView {
     pub service: ServiceName,
@@ -208,7 +208,7 @@ pub struct BackendView {
 }
 
 /// The weights that `shift` changes.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ShiftView {
     pub backends: Vec<ShiftBackend>,
@@ -223,7 +223,7 @@ pub struct ShiftView {
     pub command: String,
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ShiftBackend {
     pub name: ResourceName,
@@ -232,7 +232,7 @@ pub struct ShiftBackend {
 }
 
 /// Which clusters serve it, in which order.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct FailoverView {
     /// The policy in effect; absent for the default order.
@@ -242,7 +242,7 @@ pub struct FailoverView {
     pub per_cluster: Vec<FailoverFrom>,
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct FailoverFrom {
     pub from: ClusterName,
@@ -250,7 +250,7 @@ pub struct FailoverFrom {
 }
 
 /// A cluster that may serve, best first.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct FailoverStep {
     pub cluster: ClusterName,
@@ -262,7 +262,7 @@ pub struct FailoverStep {
 }
 
 /// A caller of the service.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct CallerLine {
     /// Absent if the agent does not know the caller.
@@ -280,7 +280,7 @@ pub struct CallerLine {
 }
 
 /// Calls that were refused for one reason.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RefusalLine {
     /// Absent if the agent does not know the caller.
@@ -298,7 +298,7 @@ pub struct RefusalLine {
 }
 
 /// Who may call it.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct AccessView {
     /// Whether no ALLOW policy restricts callers.
@@ -308,7 +308,7 @@ pub struct AccessView {
     pub text: String,
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct PolicyView {
     #[serde(rename = "ref")]
@@ -321,7 +321,7 @@ pub struct PolicyView {
     pub rules: Vec<String>,
 }
 
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ServiceTraffic {
     /// Absent when unknown.
@@ -335,7 +335,7 @@ pub struct ServiceTraffic {
 }
 
 /// The service's traffic from one cluster to another.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ServiceFlow {
     pub from: ClusterName,

@@ -48,7 +48,7 @@ pub enum Grouping {
     None,
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Topology {
     pub grouped: bool,
@@ -65,7 +65,7 @@ pub struct Topology {
     pub gaps: Vec<ReportingGap>,
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TopologyCluster {
     pub name: ClusterName,
@@ -75,7 +75,7 @@ pub struct TopologyCluster {
     pub nodes: Vec<TopologyNode>,
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TopologyNode {
     /// `east/books/reviews`, `east/@WORKSPACE`, `east/@-` for services of no workspace.
@@ -100,14 +100,14 @@ pub struct TopologyNode {
     pub rates: Option<Rates>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum NodeKind {
     Service,
     Workspace,
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct TopologyEdge {
     /// The node of the caller's own service, or its cluster where that is not known.
@@ -123,7 +123,7 @@ pub struct TopologyEdge {
 }
 
 /// The link from one cluster to another, as measured by its gateways.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "Link")]
 pub struct ClusterLink {
@@ -145,7 +145,7 @@ pub struct ClusterLink {
     pub gateways: Vec<GatewayLink>,
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct GatewayLink {
     pub from: InstanceId,
