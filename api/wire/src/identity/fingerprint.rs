@@ -39,15 +39,7 @@ pub struct Error;
 impl FromStr for Fingerprint {
     type Err = Error;
     fn from_str(text: &str) -> Result<Self, Error> {
-        let digits = text.as_bytes();
-        if digits.len() != 64 || !digits.iter().all(u8::is_ascii_hexdigit) {
-            return Err(Error);
-        }
-        let mut out = [0; 32];
-        for (byte, pair) in out.iter_mut().zip(text.as_bytes().chunks_exact(2)) {
-            let pair = std::str::from_utf8(pair).map_err(|_| Error)?;
-            *byte = u8::from_str_radix(pair, 16).map_err(|_| Error)?;
-        }
-        Ok(Self(out))
+        let bytes = data_encoding::HEXLOWER_PERMISSIVE.decode(text.as_bytes());
+        bytes.ok().and_then(|bytes| bytes.try_into().ok()).map(Self).ok_or(Error)
     }
 }
