@@ -1,7 +1,6 @@
 //! Responds from the zone with `hickory-server`: over TCP and TLS, and to datagrams that had to
 //! wait for a snapshot or an import.
 
-use hickory_server::proto::ProtoError;
 use hickory_server::proto::op::{Edns, MessageType, Metadata, OpCode, ResponseCode};
 use hickory_server::proto::rr::rdata::{PTR, SOA, SRV, TXT};
 use hickory_server::proto::rr::{Name, RData, Record};
@@ -48,10 +47,10 @@ impl ZoneAnswer for ZoneRecords {
 }
 
 impl ZoneRecords {
-    /// Returns `None` if the records do not fit in a DNS message.
+    /// Returns `None` if hickory cannot encode all the records in one message.
     fn complete_response(&self, query: &DnsQuery, draw: u64) -> Option<Vec<u8>> {
         let asked = Name::from_bytes(query.name()).ok()?;
-        let convert = |record| to_hickory(record, &asked).ok();
+        let convert = |record| to_hickory(record, &asked);
         let groups = || answer::rotate(&self.groups, draw, |group| group.answers.len());
         let answers: Vec<_> =
             groups().flat_map(|group| &group.answers).map(convert).collect::<Option<_>>()?;
@@ -80,20 +79,20 @@ impl ZoneRecords {
     }
 }
 
-fn to_hickory(record: &DnsRecord, asked: &Name) -> Result<Record, ProtoError> {
+fn to_hickory(record: &DnsRecord, asked: &Name) -> Option<Record> {
     let data = match &record.data {
         RecordData::A(address) => RData::A((*address).into()),
         RecordData::Aaaa(address) => RData::AAAA((*address).into()),
         RecordData::Srv { priority, weight, port, target } => {
-            RData::SRV(SRV::new(*priority, *weight, *port, Name::from_ascii(target)?))
+            RData::SRV(SRV::new(*priority, *weight, *port, Name::from_ascii(target).ok()?))
         }
-        RecordData::Ptr(name) => RData::PTR(PTR(Name::from_ascii(name)?)),
+        RecordData::Ptr(name) => RData::PTR(PTR(Name::from_ascii(name).ok()?)),
         RecordData::Txt(text) => {
-            RData::TXT(TXT::from_bytes(text.as_bytes().chunks(u8::MAX.into()).collect()))
+            RData::TXT(TXT::try_new(text.as_bytes().chunks(u8::MAX.into())).ok()?)
         }
         RecordData::Soa(soa) => RData::SOA(SOA::new(
-            Name::from_ascii(&soa.primary)?,
-            Name::from_ascii(&soa.responsible)?,
+            Name::from_ascii(&soa.primary).ok()?,
+            Name::from_ascii(&soa.responsible).ok()?,
             soa.serial,
             soa.refresh_s.cast_signed(),
             soa.retry_s.cast_signed(),
@@ -102,9 +101,9 @@ fn to_hickory(record: &DnsRecord, asked: &Name) -> Result<Record, ProtoError> {
         )),
     };
     // Names compare without case, and a cached record has the spelling of an earlier client.
-    let owner = Name::from_ascii(&record.name)?;
+    let owner = Name::from_ascii(&record.name).ok()?;
     let owner = if owner == *asked { asked.clone() } else { owner };
-    Ok(Record::from_rdata(owner, record.ttl_s, data))
+    Some(Record::from_rdata(owner, record.ttl_s, data))
 }
 
 #[cfg(test)]
