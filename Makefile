@@ -38,8 +38,9 @@ TEST_PACKAGES := $(DEMO_PACKAGES) nginx-light postgresql python3 dnsmasq-base ip
 # If Node.js is installed, the web UI is built first, because the binary embeds it.
 NPM := npm --prefix ui
 SSO_MODULES := tests/sso/node_modules/.package-lock.json
+# Directories count too, so that a deleted file is noticed.
 UI_SOURCES := api/openapi.json ui/index.html ui/vite.config.ts \
-  $(shell find ui/src ui/build -type f ! -name api.gen.ts)
+  $(shell find ui/src ui/build ! -name api.gen.ts)
 
 .DEFAULT_GOAL := help
 .PHONY: help demo test test-all test-kubernetes test-gitops conformance conformance-mcs \
@@ -50,7 +51,7 @@ UI_SOURCES := api/openapi.json ui/index.html ui/vite.config.ts \
   test-throughput test-overload test-rust test-page bench bench-page bench-access \
   bench-kubernetes bench-routes bench-scale screenshots check build ui \
   check-format check-dependencies check-rust check-page check-scripts page dist test-release test-deb \
-  setup-demo setup-test setup-python setup-dist
+  setup-demo setup-test setup-python setup-dist setup-gate
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -256,6 +257,9 @@ setup-demo:
 
 setup-test:
 	@$(call install,$(TEST_PACKAGES))
+
+setup-gate:
+	@$(call install,rsync)
 
 setup-dist:
 	@$(call install,python3 binutils curl ca-certificates)
