@@ -16,6 +16,8 @@ from kit import processes
 
 TIMEOUT_SECONDS = 600
 ANY_PORT = "127.0.0.1:0"
+# The variable that names each row's binary.
+BINARIES = {"rialto": "RIALTO_BIN", "rialto-released": "RIALTO_RELEASED"}
 # Built once, because it loads the system's CA certificates.
 DIRECT = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 

@@ -48,13 +48,15 @@ class LoadError(Exception):
 def run(options: Options, work: Path, quiet: Quiet) -> Rows:
     rows: Rows = {}
     with ExitStack() as stack:
-        origin, listen, *peer_addresses = network.free_addresses(2 + len(peers.EDGE))
+        origin, *addresses = network.free_addresses(1 + len(federation.BINARIES) + len(peers.EDGE))
         _start_origin(stack.enter_context(Group(work)), work, origin)
         proxies: dict[str, Proxy] = {}
-        if binary := os.environ.get("RIALTO_BIN"):
-            launch = stack.enter_context(_rialto(Path(binary).resolve(), work, listen, origin))
-            proxies["rialto"] = Proxy(listen, launch)
-        for peer, address in zip(peers.EDGE, peer_addresses, strict=True):
+        for name, variable in federation.BINARIES.items():
+            listen = addresses.pop()
+            if binary := os.environ.get(variable):
+                edge = _rialto(name, Path(binary).resolve(), work, listen, origin)
+                proxies[name] = Proxy(listen, stack.enter_context(edge))
+        for peer, address in zip(peers.EDGE, addresses, strict=True):
             if shutil.which(os.environ.get(f"{peer.name.upper()}_BIN", peer.name)):
                 launch = partial(_start_peer, peer, work, address, origin)
                 proxies[peer.name] = Proxy(address, launch)
@@ -99,9 +101,9 @@ def _start_peer(peer: peers.Peer, work: Path, listen: str, origin: str, group: G
 
 
 @contextmanager
-def _rialto(binary: Path, work: Path, listen: str, origin: str) -> Iterator[Launcher]:
+def _rialto(name: str, binary: Path, work: Path, listen: str, origin: str) -> Iterator[Launcher]:
     """Runs a control plane node and an agent, from which each edge process gets its Gateway."""
-    directory = work / "rialto-edge"
+    directory = work / f"{name}-edge"
     shutil.rmtree(directory, ignore_errors=True)
     directory.mkdir()
     origin_host, _, origin_port = origin.rpartition(":")
@@ -138,7 +140,7 @@ def _rialto(binary: Path, work: Path, listen: str, origin: str) -> Iterator[Laun
             "--config",
             servers.write("edge.yaml", config),
         ]
-        yield lambda group: group.start("rialto", command, PEER_CORE)
+        yield lambda group: group.start(name, command, PEER_CORE)
 
 
 def write_gateway(servers: federation.Servers, certificates: Path, port: int) -> dict[str, str]:

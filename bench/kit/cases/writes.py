@@ -17,12 +17,11 @@ from kit.schedule import Quiet
 CLIENTS, NODES, WORKSPACES = 64, 3, 10_000
 # A turn has many commits, each of which takes up to 30 ms on a saturated core.
 TURN_SECONDS = 0.5
-BINARIES = {"rialto": "RIALTO_BIN", "rialto-released": "RIALTO_RELEASED"}
 
 
 def run(options: Options, work: Path, quiet: Quiet) -> Rows:
     rows: Rows = {}
-    binaries = {name: os.environ[it] for name, it in BINARIES.items() if os.environ.get(it)}
+    binaries = {name: os.environ[it] for name, it in federation.BINARIES.items() if os.environ.get(it)}
     seconds = options.effort.writes * (1 + len(binaries))
     for _ in range(options.effort.reps):
         with ExitStack() as stack:
