@@ -74,6 +74,7 @@ const NEXT_CHUNK: BodyState = BodyState::ChunkSize { size: 0, digits: 0 };
 
 impl BodyDecoder {
     /// A decoder for a request body, with the default limits.
+    #[inline]
     pub fn new(framing: Framing, output: BodyOutput) -> Self {
         let state = match framing {
             Framing::None | Framing::Length(0) => BodyState::Complete,
@@ -100,6 +101,7 @@ impl BodyDecoder {
 
     /// A decoder for a response body. A response may end with a reset, and no policy depends on its
     /// trailers.
+    #[inline]
     pub fn for_response(framing: Framing, output: BodyOutput, limits: &HeaderLimits) -> Self {
         let mut body = Self { is_response: true, ..Self::new(framing, output) };
         body.limit_trailers(limits);
@@ -107,6 +109,7 @@ impl BodyDecoder {
     }
 
     /// A decoder for a request or response body that was already validated.
+    #[inline]
     pub fn prevalidated(framing: Framing, output: BodyOutput) -> Self {
         Self::for_response(framing, output, &HeaderLimits::NONE)
     }
@@ -125,6 +128,7 @@ impl BodyDecoder {
         }
     }
 
+    #[inline]
     pub fn is_complete(&self) -> bool {
         self.state == BodyState::Complete
     }

@@ -48,6 +48,7 @@ impl Chunks {
         }
     }
 
+    #[inline]
     pub fn pop(&mut self) -> Option<Bytes> {
         if self.start + 1 >= self.slots.len() {
             return self.pop_back();
@@ -58,6 +59,7 @@ impl Chunks {
         Some(chunk)
     }
 
+    #[inline]
     pub fn pop_back(&mut self) -> Option<Bytes> {
         let chunk = self.slots.pop()?;
         self.bytes -= chunk.len();
@@ -72,10 +74,12 @@ impl Chunks {
     }
 
     /// Returns all chunks. Call `clear` after taking them.
+    #[inline]
     pub fn as_mut_slice(&mut self) -> &mut [Bytes] {
         &mut self.slots[self.start..]
     }
 
+    #[inline]
     pub fn clear(&mut self) {
         self.slots.clear();
         self.start = 0;

@@ -189,6 +189,7 @@ impl FrameEncoder {
         buffer.put_u32(code);
     }
 
+    #[inline]
     pub fn pop(&mut self) -> Option<Bytes> {
         let Some(chunk) = self.chunks.pop_front() else { return self.take_tail() };
         self.chunk_bytes -= chunk.len();

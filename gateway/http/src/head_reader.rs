@@ -52,10 +52,12 @@ enum ScanStep {
 impl HeadReader {
     /// A reader for requests, which skips one empty line before the request line (RFC 9112 section
     /// 2.2).
+    #[inline]
     pub fn for_request() -> Self {
         Self::new(true)
     }
 
+    #[inline]
     pub fn for_response() -> Self {
         Self::new(false)
     }

@@ -41,6 +41,7 @@ fn is_canonical_request(request: &RequestHead) -> bool {
 }
 
 /// Whether [`write_response`] would reproduce the head, for a connection that stays open.
+#[inline]
 pub fn is_canonical_response(response: &ResponseHead) -> bool {
     const PREFIX_BYTES: usize = b"HTTP/1.1 200 ".len();
     let has_plain_start = |line: &[u8]| line.len() == PREFIX_BYTES + response.reason().len() + 2;
@@ -84,6 +85,7 @@ pub fn write_request(request: &RequestHead, as_http1: Option<Framing>) -> Bytes 
 }
 
 /// The HTTP/1.1 equivalent of `framing`. Trailers require chunked encoding.
+#[inline]
 pub fn http1_framing(framing: Framing, headers: &HeaderList) -> Framing {
     match framing {
         Framing::Frames(Some(length)) if !headers.expects_trailers() => Framing::Length(length),

@@ -20,6 +20,7 @@ pub(crate) struct RequestTarget<'a> {
 }
 
 /// Accepts origin-form, absolute-form with `http`, and `*` for OPTIONS.
+#[inline]
 pub(crate) fn parse<'a>(method: &[u8], target: &'a [u8]) -> Result<RequestTarget<'a>, CodecError> {
     if target == b"*" {
         if method != b"OPTIONS" {

@@ -31,6 +31,7 @@ pub fn with_capacity(bytes: usize) -> BytesMut {
     })
 }
 
+#[inline]
 pub fn copy(bytes: &[u8]) -> Bytes {
     let mut buffer = with_capacity(bytes.len());
     buffer.extend_from_slice(bytes);

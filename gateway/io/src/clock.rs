@@ -15,6 +15,7 @@ thread_local! {
 }
 
 /// The exact time.
+#[inline]
 pub fn precise() -> Instant {
     let time = Instant::now();
     LATEST.set(LATEST.get().map(|(tick, _)| (tick, time)));
@@ -23,6 +24,7 @@ pub fn precise() -> Instant {
 
 /// The latest exact time that this thread has read, if the kernel has not ticked since. It is
 /// usually a few microseconds late, and at most one tick, which is 1 to 10 ms.
+#[inline]
 pub fn coarse() -> Instant {
     let Ok(tick) = clock_gettime(ClockId::CLOCK_MONOTONIC_COARSE) else { return Instant::now() };
     match LATEST.get() {

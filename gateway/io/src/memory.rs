@@ -51,6 +51,7 @@ impl MemoryBudget {
     }
 
     /// The input for sizing a buffer, for example `usage().share(Priority::Normal)`.
+    #[inline]
     pub fn usage(&self) -> MemoryUsage {
         MemoryUsage { limit: self.0.limit, used: self.0.used.load(Ordering::Relaxed) }
     }

@@ -5,6 +5,7 @@ use std::task::{Context, Poll, Waker};
 use crate::prefetch::prefetch_task;
 
 /// Stores the waker, without cloning it if the slot already wakes the same task.
+#[inline]
 pub fn store_waker(slot: &mut Option<Waker>, waker: &Waker) {
     match slot {
         Some(known) => known.clone_from(waker),
@@ -13,6 +14,7 @@ pub fn store_waker(slot: &mut Option<Waker>, waker: &Waker) {
 }
 
 /// Wakes the task in the slot, if there is one, and empties the slot.
+#[inline]
 pub fn wake(slot: &mut Option<Waker>) {
     if let Some(waker) = slot.take() {
         waker.wake();
@@ -25,10 +27,12 @@ pub struct WakeBatch(Vec<Waker>);
 
 impl WakeBatch {
     /// Takes the task out of the slot, if there is one.
+    #[inline]
     pub fn push(&mut self, slot: &mut Option<Waker>) {
         self.0.extend(slot.take().inspect(prefetch_task));
     }
 
+    #[inline]
     pub fn wake(&mut self) {
         self.0.drain(..).for_each(Waker::wake);
     }

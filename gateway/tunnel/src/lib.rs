@@ -192,6 +192,7 @@ impl TunnelConnection {
         dispatch!(&self.0, connection => connection.closed().await)
     }
 
+    #[inline]
     pub fn is_closed(&self) -> bool {
         dispatch!(&self.0, connection => connection.is_closed())
     }

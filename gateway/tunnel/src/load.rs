@@ -31,6 +31,7 @@ impl ConnectionLoad {
     }
 
     /// Streams whose last write blocked. Each has data queued ahead of a new flow.
+    #[inline]
     pub fn blocked(&self) -> usize {
         self.blocked.load(Ordering::Relaxed)
     }
@@ -46,6 +47,7 @@ impl ConnectionLoad {
         self.changed.notify_waiters();
     }
 
+    #[inline]
     pub fn is_retired(&self) -> bool {
         self.retired.load(Ordering::Acquire)
     }

@@ -149,6 +149,7 @@ impl TunnelPool {
     }
 
     /// Whether this peer supports the format. True if it is not connected.
+    #[inline]
     pub fn supports(&self, peer: &PeerId, format: Format) -> bool {
         let peers = self.inner.peers.borrow();
         let mut entries = peers.get(peer).into_iter().flat_map(|peer| &peer.connections);

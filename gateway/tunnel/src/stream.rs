@@ -199,6 +199,7 @@ impl RecvStream {
 
     /// Moves received data into `chunks` without copying, and returns the number of chunks. `None`
     /// means end of stream. `chunks` must not be empty.
+    #[inline]
     pub fn poll_read_chunks(
         &mut self,
         context: &mut Context<'_>,

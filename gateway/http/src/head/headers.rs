@@ -118,6 +118,7 @@ impl HeaderList {
         }
     }
 
+    #[inline]
     pub fn get(&self, range: ByteRange) -> &[u8] {
         let (start, end) = (range.start as usize, range.end as usize);
         let received = self.head.len();
@@ -167,6 +168,7 @@ impl HeaderList {
         entry.value
     }
 
+    #[inline]
     pub fn method_override(&self) -> MethodOverride<'_> {
         if !self.has_method_override {
             return MethodOverride::None;
@@ -276,6 +278,7 @@ impl HeaderList {
         Ok(())
     }
 
+    #[inline]
     fn first_of_kind(&self, wanted: HeaderKind) -> (Option<&[u8]>, bool) {
         let mut values = self.of_kind(wanted);
         let first = values.next();

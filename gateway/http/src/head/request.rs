@@ -117,6 +117,7 @@ impl RequestHead {
         self.headers.size()
     }
 
+    #[inline]
     pub fn method(&self) -> &str {
         self.text(self.method)
     }
@@ -136,11 +137,13 @@ impl RequestHead {
         if self.has_method("OPTIONS") && self.query.is_none() { "*" } else { "/" }
     }
 
+    #[inline]
     pub fn query(&self) -> Option<&str> {
         self.query.map(|query| self.text(query))
     }
 
     /// May be absent in HTTP/1.0 and HTTP/2.
+    #[inline]
     pub fn host(&self) -> Option<&[u8]> {
         self.host.map(|host| self.headers.get(host))
     }
@@ -153,6 +156,7 @@ impl RequestHead {
         &self.headers
     }
 
+    #[inline]
     pub fn framing(&self) -> Framing {
         match self.headers.content_length {
             length if Flags::parse(self.bytes()).is_some_and(|it| it.has_body) => {
@@ -188,6 +192,7 @@ impl RequestHead {
         (protocol != WEBSOCKET || self.has_method("GET")).then_some(protocol)
     }
 
+    #[inline]
     pub fn is_grpc(&self) -> bool {
         let is_grpc_type = |kind: &[u8]| kind.starts_with(b"application/grpc");
         self.has_method("POST") && self.headers.value(b"content-type").is_some_and(is_grpc_type)
@@ -206,11 +211,13 @@ impl RequestHead {
         scheme.eq_ignore_ascii_case(b"ntlm") || scheme.eq_ignore_ascii_case(b"negotiate")
     }
 
+    #[inline]
     pub fn is_head_request(&self) -> bool {
         self.has_method("HEAD")
     }
 
     /// The unchanged `traceparent` header; `None` if it is repeated, as W3C Trace Context requires.
+    #[inline]
     pub fn trace_parent(&self) -> Option<&str> {
         let mut values = self.headers.of_kind(HeaderKind::TraceParent);
         let value = std::str::from_utf8(values.next()?).ok()?;

@@ -73,6 +73,7 @@ impl ResponseHead {
     }
 
     /// The status of a trailers-only gRPC response. Other responses have it in their trailers.
+    #[inline]
     pub fn grpc_status(&self) -> Option<u16> {
         self.headers.value(b"grpc-status").and_then(grpc::parse_status)
     }
@@ -110,6 +111,7 @@ impl ResponseHead {
 
     /// RFC 9112 section 6.3. A 304 or a response to HEAD may declare the length that GET would
     /// have.
+    #[inline]
     pub fn framing(&self, is_head_request: bool) -> Framing {
         if self.is_upgrade() {
             return Framing::UntilClose;

@@ -15,6 +15,7 @@ use crate::{grpc, limits};
 pub type Path = SmallVec<[u8; 128]>;
 
 /// Percent-encodes the few characters that clients send and many HTTP/2 servers refuse.
+#[inline]
 pub fn path(head: &RequestHead) -> Result<Path, CodecError> {
     let mut path = Path::new();
     append_escaped(head.path(), |byte| matches!(byte, b'<' | b'>' | b'`'), &mut path);
@@ -76,6 +77,7 @@ pub fn request(
     headers(forwarded.map(|(_, name, value)| (name, value)), out);
 }
 
+#[inline]
 pub fn response(head: &ResponseHead, is_websocket: bool, out: &mut Vec<u8>) {
     let status = match head.status() {
         101 => 200,

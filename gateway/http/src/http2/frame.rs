@@ -99,6 +99,7 @@ pub(crate) fn u31(bytes: [u8; 4]) -> u32 {
     u32::from_be_bytes(bytes) & LARGEST_U31
 }
 
+#[inline]
 pub fn header(kind: u8, flags: u8, stream: StreamId, length: usize) -> [u8; HEADER_BYTES] {
     let [.., high, middle, low] = length.to_be_bytes();
     let mut header = [high, middle, low, kind, flags, 0, 0, 0, 0];

@@ -84,6 +84,7 @@ impl HpackDecoder {
     }
 }
 
+#[inline]
 fn take_integer(input: &mut &[u8], prefix_bits: u32) -> Option<usize> {
     let mask = (1 << prefix_bits) - 1;
     let mut value = usize::from(*input.split_off_first()?) & mask;

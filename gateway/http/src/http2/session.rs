@@ -175,6 +175,7 @@ impl Http2Session {
     }
 
     /// Sets the task to wake when there is new output, or when the session has finished.
+    #[inline]
     pub fn set_driver(&mut self, driver: Option<&Waker>) {
         self.driver = driver.cloned();
     }
@@ -189,6 +190,7 @@ impl Http2Session {
     }
 
     /// Bytes that wait for the peer: unsent output, and the beginning of a frame or header block.
+    #[inline]
     pub fn buffered_bytes(&self) -> usize {
         let output = if self.output.is_empty() { 0 } else { self.output.capacity() };
         let block = self.partial_block.as_ref().map_or(0, |block| block.encoded.capacity());
@@ -244,6 +246,7 @@ impl Http2Session {
     }
 
     /// Forgets a stream, and resets it if it is still open.
+    #[inline]
     pub fn release(&mut self, key: StreamKey) {
         // After a complete response, this code only stops the upload (RFC 9113 section 8.1).
         let has_responded = self.serves_client() && self.streams[key].outbox.has_ended;
@@ -291,6 +294,7 @@ impl Http2Session {
         self.streams[key].inbox.unread(chunk);
     }
 
+    #[inline]
     pub fn failure(&self, key: StreamKey) -> Option<StreamFailure> {
         self.streams[key].failure
     }
@@ -305,6 +309,7 @@ impl Http2Session {
     }
 
     /// Resets a stream unless it is closed. Data that is already in the output goes first.
+    #[inline]
     pub fn reset(&mut self, key: StreamKey, code: ErrorCode) {
         if !self.streams[key].is_closed() {
             self.send_reset(self.streams[key].id, code);

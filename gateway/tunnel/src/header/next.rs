@@ -25,6 +25,7 @@ impl NextRequestHeader {
         writer.finish()
     }
 
+    #[inline]
     pub fn decode(mut fields: &[u8]) -> Result<Self, Error> {
         let mut seen = 0u128;
         let mut next = Self { flow: 0, deadline_ms: None };

@@ -242,6 +242,7 @@ impl TlsFrameHeader {
         DataHeader { stream: self.stream, is_first, is_last }
     }
 
+    #[inline]
     fn control_frame(&self, payload: &[u8]) -> ControlFrame {
         let stream = self.stream;
         if let Some(kind) = credit::CreditKind::from_number(self.kind) {

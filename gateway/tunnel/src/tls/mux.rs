@@ -335,6 +335,7 @@ impl Mux {
     }
 
     /// Counts consumed bytes. Returns whether that queued a connection credit frame.
+    #[inline]
     fn release_window(&mut self, bytes: usize) -> bool {
         let grant = self.shared_window.as_mut().and_then(|window| window.consume(bytes));
         let Some(bytes) = grant else { return false };

@@ -97,6 +97,7 @@ impl Http2Session {
     }
 
     /// Announces another stream window if the memory budget calls for it.
+    #[inline]
     pub fn adapt_window(&mut self) {
         let wanted = self.stream_window.for_usage(self.budget.usage());
         if wanted != self.stream_window && !self.awaits_settings_ack {

@@ -101,6 +101,7 @@ impl Http2Session {
     }
 
     /// Resolves when all of the stream's data is in the output.
+    #[inline]
     pub fn poll_sent(
         &mut self,
         key: StreamKey,
@@ -141,6 +142,7 @@ impl Http2Session {
     }
 
     /// Removes the bytes that were sent from the output.
+    #[inline]
     pub fn consume_output(&mut self, count: usize) {
         self.output_sent += count;
         // Moving the rest after every write would be quadratic for a large backlog.
@@ -226,6 +228,7 @@ impl Http2Session {
     }
 
     /// Returns the flag for a stream's next frame, and records the end if it is the last one.
+    #[inline]
     fn end_flag(&mut self, key: StreamKey, is_last: bool) -> u8 {
         if !is_last {
             return 0;
@@ -235,6 +238,7 @@ impl Http2Session {
         flag::END_STREAM
     }
 
+    #[inline]
     fn check_writable(&self, key: StreamKey) -> Result<(), StreamFailure> {
         let stream = &self.streams[key];
         let ended = StreamFailure::ResetLocally(ErrorCode::STREAM_CLOSED);
