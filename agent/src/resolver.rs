@@ -55,6 +55,8 @@ pub enum ResolveError {
     NoServer,
     #[error("name server {0} returned {code}", code = code_name(*.1))]
     Code(SocketAddr, u8),
+    #[error("name server {0} only referred to other servers; use a recursive one")]
+    Referral(SocketAddr),
     #[error("name server {0} did not respond")]
     Timeout(SocketAddr),
     #[error("name server {0} cannot be asked: {1}")]
@@ -120,7 +122,8 @@ impl Resolver {
             for result in futures::future::join_all(queries).await {
                 match result {
                     Ok(records) => found.extend(records),
-                    Err(ResolveError::Code(_, REFUSED)) if may_refuse && candidate != name => {}
+                    Err(ResolveError::Code(_, REFUSED) | ResolveError::Referral(_))
+                        if may_refuse && candidate != name => {}
                     Err(error) if error != ResolveError::NotFound && found.is_empty() => {
                         return Err(error);
                     }
@@ -171,8 +174,15 @@ async fn query_in_order(
     kind: RecordType,
 ) -> Result<Vec<Record>, ResolveError> {
     let mut result = Err(ResolveError::NoServer);
-    for server in servers.iter().cycle().take(servers.len() * limits::RESOLVE_ATTEMPTS) {
-        result = query(*server, name, kind).await;
+    let attempts = servers.iter().cycle().take(servers.len() * limits::RESOLVE_ATTEMPTS);
+    for (attempt, server) in attempts.enumerate() {
+        // The library ignores a datagram that is too long or ends inside a record, even with TC
+        // set, so a server that is asked again is also asked over TCP.
+        let over_tcp = query_over(NameServerConfig::tcp, *server, name, kind);
+        result = tokio::select! {
+            result = query(*server, name, kind) => result,
+            Ok(records) = over_tcp, if attempt >= servers.len() => Ok(records),
+        };
         if matches!(result, Ok(_) | Err(ResolveError::NotFound)) {
             break;
         }
@@ -186,7 +196,16 @@ async fn query(
     name: &str,
     kind: RecordType,
 ) -> Result<Vec<Record>, ResolveError> {
-    let mut name_server = NameServerConfig::udp_and_tcp(server.ip());
+    query_over(NameServerConfig::udp_and_tcp, server, name, kind).await
+}
+
+async fn query_over(
+    transports: fn(IpAddr) -> NameServerConfig,
+    server: SocketAddr,
+    name: &str,
+    kind: RecordType,
+) -> Result<Vec<Record>, ResolveError> {
+    let mut name_server = transports(server.ip());
     name_server.connections.iter_mut().for_each(|connection| connection.port = server.port());
     let config = ResolverConfig::from_name_servers(vec![name_server]);
     let mut builder = TokioResolver::builder_with_config(config, TokioRuntimeProvider::default());
@@ -210,6 +229,8 @@ async fn query(
         }
         Ok(_) => Err(ResolveError::NotFound),
         Err(NetError::Dns(DnsError::NoRecordsFound(none))) => match none.response_code.low() {
+            // RFC 2308, 2.2.
+            0 if none.ns.is_some() && none.soa.is_none() => Err(ResolveError::Referral(server)),
             0 | NXDOMAIN => Err(ResolveError::NotFound),
             code => Err(ResolveError::Code(server, code)),
         },

@@ -1,5 +1,5 @@
 use hickory_resolver::proto::op::{Message, OpCode, ResponseCode};
-use hickory_resolver::proto::rr::rdata::{CNAME, SRV};
+use hickory_resolver::proto::rr::rdata::{CNAME, NS, SRV};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, UdpSocket};
 
@@ -32,17 +32,26 @@ fn respond(query: &[u8], is_udp: bool) -> Vec<u8> {
         }
         ("odd.test.", _) => fail(ResponseCode::Unknown(12)),
         ("large.test.", RecordType::A) if !is_udp => (1..=200).map(a).collect(),
-        ("large.test.", _) => Vec::new(),
+        ("cut.test." | "long.test.", RecordType::A) => (1..=50).map(a).collect(),
+        ("large.test." | "referred.test.", _) => Vec::new(),
         ("_db._tcp.test.", _) if query.edns.is_none() => Vec::new(),
         ("_db._tcp.test.", _) => vec![srv(20, "spare.test."), srv(10, "DB.corp.test.")],
         ("_none._tcp.test.", _) => vec![srv(0, ".")],
         _ => fail(ResponseCode::NXDomain),
     };
-    response.metadata.truncation = is_udp && name == "large.test.";
+    response.metadata.truncation = is_udp && ["large.test.", "cut.test."].contains(&&*name);
+    if name == "referred.test." {
+        let server = RData::NS(NS(Name::from_ascii("ns.test.").expect("a name")));
+        response.add_authority(Record::from_rdata(question.name().clone(), 30, server));
+    }
     let records = records.into_iter();
     response.add_answers(records.map(|data| Record::from_rdata(question.name().clone(), 30, data)));
     response.add_query(question);
-    response.to_vec().expect("a response")
+    let mut bytes = response.to_vec().expect("a response");
+    if response.metadata.truncation {
+        bytes.truncate(512);
+    }
+    bytes
 }
 
 async fn resolver(dir: &tempfile::TempDir) -> Resolver {
@@ -105,6 +114,24 @@ async fn a_missing_name_differs_from_a_failure() {
         let failed = resolver.lookup_host(name).await.expect_err(name).to_string();
         assert_eq!(failed, format!("name server {} returned {code}", resolver.name_servers[0]));
     }
+}
+
+#[tokio::test]
+async fn a_datagram_that_cannot_be_read_is_followed_by_tcp() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let resolver = resolver(&dir).await;
+    let lookups = ["cut.test.", "long.test."].map(|name| resolver.lookup_host(name));
+    for found in futures::future::join_all(lookups).await {
+        assert_eq!(found.expect("over TCP").records.len(), 50);
+    }
+}
+
+#[tokio::test]
+async fn a_referral_is_a_failure() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let resolver = resolver(&dir).await;
+    let expected = ResolveError::Referral(resolver.name_servers[0]);
+    assert_eq!(resolver.lookup_host("referred.test.").await, Err(expected));
 }
 
 #[tokio::test]

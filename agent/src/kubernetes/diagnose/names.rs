@@ -47,7 +47,9 @@ async fn query_server(server: SocketAddr) -> Result<ForwardingStatus, Error> {
     for _ in 0..limits::DIAGNOSE_ATTEMPTS {
         failed = match resolver::query_txt(server, VERSION_NAME).await {
             Ok(()) => return Ok(ForwardingStatus::Forwarded),
-            Err(ResolveError::NotFound) => return Ok(ForwardingStatus::NxDomain),
+            Err(ResolveError::NotFound | ResolveError::Referral(_)) => {
+                return Ok(ForwardingStatus::NxDomain);
+            }
             Err(ResolveError::Code(_, code)) => return Ok(ForwardingStatus::Refused(code)),
             Err(ResolveError::Exchange(_, reason)) => Error::Exchange(server, reason),
             Err(ResolveError::Timeout(_) | ResolveError::NoServer) => Error::Timeout(server),
