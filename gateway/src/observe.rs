@@ -465,6 +465,8 @@ impl FlowInfo {
             };
         }
         match (self.failure, http.and_then(|http| Some((http.status?, http.grpc_status)))) {
+            // A configuration change ended the call, which says nothing about the service.
+            (Some((code, "revoked")), _) => Outcome::Refused(code),
             (Some((code, _)), _) => Outcome::from_error(code),
             (None, Some((status, grpc_status))) => Outcome::from_response(status, grpc_status),
             (None, None) => Outcome::Served,

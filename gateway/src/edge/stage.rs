@@ -42,7 +42,7 @@ impl Stage for EdgeClient {
         let headers: Vec<_> = head.headers().end_to_end().collect();
         let http = http_request(head, &headers);
         let decision = view.router.route_request(self.connection(), host, http, rand::random());
-        let RequestDecision { listener, rule, filters, timeout, action } =
+        let RequestDecision { listener, rule, filters, rule_filters, timeout, action } =
             decision.map_err(refused)?;
         // The port's protocol may have changed since the client connected.
         if listener.protocol.is_tls() != self.is_tls {
@@ -50,6 +50,7 @@ impl Stage for EdgeClient {
         }
         record(flow).rule = Some(rule.to_owned());
         let Destination { service, port } = destination(action, filters, &http)?;
+        request.add_mirrors(rule_filters)?;
         request.apply_filters(filters, &http)?;
         request.retry = filters.retry();
         request.timeout = timeout;

@@ -183,7 +183,20 @@ impl<'a> Request<'a> {
         result
     }
 
-    /// Applies the filters and mirrors of a rule that has matched `http`.
+    /// Gives each sampled mirror of a rule the head as that rule's filters would leave it.
+    pub(crate) fn add_mirrors(&mut self, filters: RouteFilters<'a>) -> Result<(), CodecError> {
+        let unfiltered = self.head;
+        for mirror in filters.sample_mirrors(rand::random()) {
+            if filters.modifies_request() {
+                self.edit_head(|head| route::modify_request(&filters, head))?;
+            }
+            self.mirrors.push((mirror, self.head));
+            self.head = unfiltered;
+        }
+        Ok(())
+    }
+
+    /// Applies the filters of a rule that has matched `http`.
     pub(crate) fn apply_filters(
         &mut self,
         filters: RouteFilters<'a>,
@@ -198,8 +211,6 @@ impl<'a> Request<'a> {
             }
             self.response_headers = Some(changes);
         }
-        let head = self.head;
-        self.mirrors.extend(filters.sample_mirrors(rand::random()).map(|mirror| (mirror, head)));
         Ok(())
     }
 

@@ -62,6 +62,8 @@ pub struct RequestDecision<'a> {
     pub rule: &'a str,
     /// The filters, mirrors and retries of the rule and its backend. They apply to every action.
     pub filters: RouteFilters<'a>,
+    /// The same without the backend's filters, whose headers must not reach a mirror.
+    pub rule_filters: RouteFilters<'a>,
     /// The timeout from the request headers to the end of the response.
     pub timeout: Option<Duration>,
     pub action: EdgeAction<'a>,
@@ -328,7 +330,9 @@ fn decision<'a>(
 ) -> RequestDecision<'a> {
     let rule = backend.and_then(|backend| backend.filtered.as_deref()).unwrap_or(&prepared.rule);
     let filters = RouteFilters::new(rule);
-    RequestDecision { listener, rule: &rule.source, filters, timeout: rule.timeout, action }
+    let rule_filters = RouteFilters::new(&prepared.rule);
+    let timeout = rule.timeout;
+    RequestDecision { listener, rule: &rule.source, filters, rule_filters, timeout, action }
 }
 
 fn choose_backend<'a, T: DecisionTrace>(

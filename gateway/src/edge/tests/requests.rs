@@ -196,6 +196,7 @@ async fn each_mirror_gets_the_head_as_its_own_rule_left_it() {
         let share = Fraction { numerator: 1, denominator: 1 };
         edge.first_rule().mirrors = vec![EdgeMirror { target, share }];
         edge.first_rule().rule.filters = vec![set("x-edge")];
+        edge.first_rule().backends[0].filters = vec![set("x-backend")];
         edge.apply(&world);
 
         let (_, served) = get(&edge, "/reviews", "").await;
@@ -203,6 +204,8 @@ async fn each_mirror_gets_the_head_as_its_own_rule_left_it() {
         until("both copies", || (shadow.request_count(), server.request_count()) == (1, 2)).await;
         assert_eq!(server.requests.borrow()[1], served);
         let expected = served.replace("/internal", "/reviews").replace("x-api-key: 1\r\n", "");
+        assert!(served.contains("x-backend: 1\r\n"), "{served}");
+        let expected = expected.replace("x-backend: 1\r\n", "");
         assert!(expected.contains("x-edge: 1\r\n"), "{expected}");
         assert_eq!(*shadow.requests.borrow(), [expected]);
     })
@@ -255,6 +258,12 @@ async fn websockets_and_streamed_responses_end_only_when_their_route_is_withdraw
                 read_all(&mut client.stream).await.expect_err("a reset");
                 assert_eq!(edge.refusals("revoked"), before + 1, "{cluster} {headers}");
             }
+            let traffic = &edge.gateway.worker.shared.telemetry.traffic;
+            let now = std::time::Instant::now();
+            let report = traffic.take_report(&[], &edge.gateway.metrics.traffic, now);
+            let counts = || report.entries.iter().map(|entry| &entry.counts);
+            assert!(counts().any(|counts| counts.refused > 0), "{report:?}");
+            assert!(counts().all(|counts| counts.errors == 0), "{report:?}");
         }
     })
     .await;

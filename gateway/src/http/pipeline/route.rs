@@ -38,6 +38,7 @@ impl Stage for ServiceRoute {
             return Err(RequestAbort::Route(response));
         }
         if let Some(filters) = request.route {
+            request.add_mirrors(filters)?;
             request.apply_filters(filters, &http)?;
         }
         request.matched_headers = headers;
