@@ -96,6 +96,7 @@ test-kubernetes: $(BUILD_UNLESS_GIVEN) ## test on real clusters that kubebox mak
 	RIALTO=$(RIALTO) tests/kubernetes/run.sh $(CHECKS)
 
 test-gitops: $(BUILD_UNLESS_GIVEN) ## apply, change and delete the bookstore's directory in two clusters
+	@$(call install,curl lua5.4 openssl)
 	RIALTO=$(RIALTO) tests/gitops/run.sh $(CHECKS)
 
 conformance: $(BUILD_UNLESS_GIVEN) ## run Gateway API's conformance suite against the edge gateway
@@ -145,6 +146,7 @@ test-upgrade: setup-test ## test upgrade and downgrade under load, from an earli
 	tests/upgrade.sh
 
 test-programs: setup-test $(BUILD_UNLESS_GIVEN) ## run grpc-go, WebSockets and h2load across clusters; needs Go
+	@$(call install,nghttp2-client python3-venv)
 	RIALTO=$(RIALTO) tests/interop/run.sh
 
 test-telemetry: setup-test $(BUILD_UNLESS_GIVEN) ## test export to Jaeger, an OpenTelemetry collector, rsyslog and Prometheus; needs Go
@@ -237,6 +239,7 @@ test-release: setup-dist setup-python
 	cd tests && $(VENV)/bin/python -B -m pytest release $(ARGS)
 
 test-deb: setup-dist $(BUILD_UNLESS_GIVEN) ## test the Debian package in a minimal container; needs root
+	@$(call install,debootstrap systemd-container)
 	deploy/release/dist.sh $(RIALTO) $(TARGET)/test-deb/dist
 	tests/deb.sh $(TARGET)/test-deb/dist/*.deb $(TARGET)/test-deb
 
