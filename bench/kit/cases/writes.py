@@ -21,7 +21,9 @@ TURN_SECONDS = 0.5
 
 def run(options: Options, work: Path, quiet: Quiet) -> Rows:
     rows: Rows = {}
-    binaries = {name: os.environ[it] for name, it in federation.BINARIES.items() if os.environ.get(it)}
+    binaries = {
+        name: os.environ[it] for name, it in federation.BINARIES.items() if os.environ.get(it)
+    }
     seconds = options.effort.writes * (1 + len(binaries))
     for _ in range(options.effort.reps):
         with ExitStack() as stack:
