@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::id::Timestamp;
+use crate::id::{Namespace, ServiceName, Timestamp};
 use crate::limits;
 use crate::resource::service::ServiceOrigin;
 
@@ -19,6 +19,27 @@ pub struct Finding {
     /// How to fix it; absent if no action is needed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fix: Option<String>,
+    /// Whose problem it is; absent if it is the platform's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<FindingOwner>,
+}
+
+/// Whose problem a finding is. Its team reads it in full, and other teams do not see it.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub enum FindingOwner {
+    Service(ServiceName),
+    /// The namespace of another object, such as a Gateway, a route or a policy.
+    Namespace(Namespace),
+}
+
+impl FindingOwner {
+    pub fn namespace(&self) -> &Namespace {
+        match self {
+            FindingOwner::Service(service) => &service.namespace,
+            FindingOwner::Namespace(namespace) => namespace,
+        }
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -32,19 +53,23 @@ pub enum FindingLevel {
 
 impl Finding {
     pub fn new(about: &str, level: FindingLevel, text: impl Into<String>) -> Self {
-        Self { about: about.to_owned(), level, text: text.into(), fix: None }
+        Self { about: about.to_owned(), level, text: text.into(), fix: None, owner: None }
     }
 
     /// Truncates each text to [`limits::FINDING_TEXT_CHARS_MAX`].
     pub fn truncated(self) -> Self {
         let clip = |text: String| text.chars().take(limits::FINDING_TEXT_CHARS_MAX).collect();
-        let Self { about, level, text, fix } = self;
-        Self { about: clip(about), level, text: clip(text), fix: fix.map(clip) }
+        let Self { about, level, text, fix, owner } = self;
+        Self { about: clip(about), level, text: clip(text), fix: fix.map(clip), owner }
     }
 
     pub fn with_fix(mut self, fix: impl Into<String>) -> Self {
         self.fix = Some(fix.into());
         self
+    }
+
+    pub fn with_owner(self, owner: FindingOwner) -> Self {
+        Self { owner: Some(owner), ..self }
     }
 }
 

@@ -4,6 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::error::Code;
+use crate::finding::FindingOwner;
 
 /// The results of all checks, in groups.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -30,6 +31,12 @@ pub struct CheckOutcome {
     /// How to fix it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fix: Option<String>,
+    /// Whose problem it is; absent if it is the platform's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<FindingOwner>,
+    /// What is wrong, without the subject. Checks with the same cause are shown together.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -54,11 +61,19 @@ impl CheckOutcome {
     pub fn new(group: &str, level: CheckLevel, text: impl Into<String>) -> Self {
         let group = group.to_owned();
         let text = text.into();
-        Self { group, level, text, subject: None, code: None, fix: None }
+        Self { group, level, text, subject: None, code: None, fix: None, owner: None, cause: None }
     }
 
     pub fn with_subject(self, subject: impl Into<String>) -> Self {
         Self { subject: Some(subject.into()), ..self }
+    }
+
+    pub fn with_owner(self, owner: FindingOwner) -> Self {
+        Self { owner: Some(owner), ..self }
+    }
+
+    pub fn with_cause(self, cause: impl Into<String>) -> Self {
+        Self { cause: Some(cause.into()), ..self }
     }
 
     pub fn with_code(self, code: Code) -> Self {

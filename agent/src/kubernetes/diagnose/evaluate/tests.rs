@@ -42,7 +42,7 @@ fn facts() -> ClusterFacts {
 fn check(facts: &ClusterFacts, expected: &[&str]) {
     let bad = evaluate(facts).into_iter().filter(|finding| finding.level != FindingLevel::Good);
     let reported: Vec<String> = bad
-        .map(|Finding { about, level, text, fix }| {
+        .map(|Finding { about, level, text, fix, .. }| {
             let wants_fix = level != FindingLevel::Unknown;
             assert_eq!(fix.is_some(), wants_fix, "{text} says what to do");
             format!("{level:?} {about}: {text}")
