@@ -55,6 +55,9 @@ pub struct WriteResponse {
     /// Further routes that the same shift created, changed or deleted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub other_routes: Vec<Key>,
+    /// Callers that the change newly allows.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub gains: Vec<access_review::AccessGain>,
     /// Valid but suspicious configuration, for example a route to a service that is not exported.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
@@ -414,6 +417,9 @@ pub struct ShiftResult {
 pub struct RevertResult {
     #[serde(flatten)]
     pub entry: HistoryEntry,
+    /// Callers that the change newly allows.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub gains: Vec<access_review::AccessGain>,
     /// What changes, as a unified diff of YAML.
     #[serde(default)]
     pub diff: String,

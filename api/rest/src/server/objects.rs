@@ -309,5 +309,5 @@ pub(super) async fn revision_action(
         (api.revert(revision, context).await?, command::revert(revision, reason.as_deref()))
     };
     let diff = entry.changes.iter().map(diff::of_change).collect();
-    Ok(Json(RevertResult { entry, diff, command }))
+    Ok(Json(RevertResult { entry, gains: Vec::new(), diff, command }))
 }

@@ -277,3 +277,16 @@ pub struct HistoryFilter {
     pub name: Option<ResourceName>,
     pub actor: Option<String>,
 }
+
+/// Calls to a service that a change newly allows.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct AccessGain {
+    pub service: ServiceName,
+    /// Who gains access, in words, such as `every caller`.
+    pub callers: String,
+    /// What they may newly send, in words, such as `GET /reviews/*`.
+    pub requests: String,
+    /// The rule that allows it, or that there is none.
+    pub reason: String,
+}

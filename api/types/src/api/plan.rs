@@ -9,6 +9,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::api::WriteOutcome;
+use crate::api::access_review::AccessGain;
 use crate::duration;
 use crate::error::Code;
 use crate::id::{ClusterName, Revision, ServiceName, SpiffeId};
@@ -93,6 +94,9 @@ pub struct Impact {
     pub loads: Vec<PredictedLoad>,
     /// Today's callers that access policies would newly deny.
     pub denials: Vec<DeniedCaller>,
+    /// Callers that would be newly allowed, whether or not they call today.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub gains: Vec<AccessGain>,
     /// Calls that would newly fail for another reason, such as no healthy endpoint.
     pub failures: Vec<PredictedFailure>,
     /// Services that no cluster would serve any longer, whether or not they have traffic.
@@ -234,6 +238,6 @@ pub enum CaveatKind {
     NotModelled,
     /// A list was cut at its limit; `disruptive` still covers every entry.
     Truncated,
-    /// Some services or requests were not evaluated, so a disruption may have been missed.
+    /// Some services, requests or changes were not evaluated, so a disruption may have been missed.
     Incomplete,
 }

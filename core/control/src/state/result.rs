@@ -66,6 +66,7 @@ impl ApplyResult {
             revision: self.revision,
             before,
             after,
+            gains: Vec::new(),
             warnings: self.warnings,
         })
     }

@@ -2,10 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use rialto_types::id::{ClusterName, ServiceName};
+use rialto_routing::rules::default_failover;
+use rialto_types::id::{ClusterName, Hostname, ServiceName};
+use rialto_types::resource::naming::HostEntry;
 use rialto_types::snapshot::{FallbackEntry, Snapshot, SnapshotEntry};
 
-use super::{Compilation, ServiceAddresses, service_entry};
+use super::{Compilation, CompiledService, ServiceAddresses, service_entry};
+use crate::state::State;
 
 impl Compilation {
     /// The services that have an entry which differs from that in `before`.
@@ -18,6 +21,41 @@ impl Compilation {
             self.traffic.diff_since(&before.traffic),
         ];
         definitions.chain(policies.into_iter().flatten().map(|it| it.key)).cloned().collect()
+    }
+
+    /// The aliases and external names whose entry differs from that in `before`.
+    pub fn changed_hosts(&self, before: &Self) -> Vec<Hostname> {
+        self.hosts.diff_since(&before.hosts).into_iter().map(|it| it.key.clone()).collect()
+    }
+
+    pub fn host(&self, hostname: &Hostname) -> Option<&HostEntry> {
+        let SnapshotEntry::Host(entry) = &*self.hosts.get(hostname)?.entry else { return None };
+        Some(entry)
+    }
+
+    /// The entry of a service as an edge's `Service` backend, which needs no export.
+    pub fn backend_entry(state: &State, name: &ServiceName) -> Option<SnapshotEntry> {
+        let (holders, definition) = state.clusters_and_definition(name);
+        let service = CompiledService {
+            entry_name: SnapshotEntry::service_entry_name(name).into(),
+            name: name.clone(),
+            definition,
+            failover: default_failover(),
+            pinning: None,
+            named_endpoints: Vec::new(),
+        };
+        let mut entry = service_entry(&service, &ServiceAddresses::default());
+        entry.headless = None;
+        (!holders.is_empty()).then_some(SnapshotEntry::Service(entry))
+    }
+
+    /// What an edge applies to a `Service` backend: the service's policies, but not its routes.
+    pub fn backend_snapshot(&self, name: &ServiceName) -> Snapshot {
+        let mut snapshot = self.snapshot_of(&BTreeSet::new());
+        let policies = [&self.access, &self.traffic].into_iter().filter_map(|it| it.get(name));
+        let policies = policies.map(|named| (*named.entry).clone());
+        policies.chain(Self::backend_entry(&self.state, name)).for_each(|it| snapshot.insert(it));
+        snapshot
     }
 
     /// The exported services, of one cluster or of all.
