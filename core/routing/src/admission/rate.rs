@@ -77,7 +77,7 @@ fn matching_limits<'a>(
 }
 
 /// Whether a limit applies to a caller and a path, which only HTTP requests have.
-pub(crate) fn selects(limit: &LimitEntry, caller: &CallerInfo, path: Option<&str>) -> bool {
+pub fn selects(limit: &LimitEntry, caller: &CallerInfo, path: Option<&str>) -> bool {
     caller_matches(&limit.from, caller)
         && path.map_or(!limit.needs_http(), |path| may_match_any_path(&limit.paths, path))
 }
@@ -221,7 +221,7 @@ pub fn services_without_usage<'a>(
 
 /// The key of the caller's bucket. All gateways compute the same key, so that the control plane can
 /// sum a caller's demand.
-fn bucket_key(limit: &LimitEntry, Call { caller, headers, .. }: &Call<'_>) -> u64 {
+pub fn bucket_key(limit: &LimitEntry, Call { caller, headers, .. }: &Call<'_>) -> u64 {
     let Some(each) = &limit.each else { return 0 };
     let mut hasher = DefaultHasher::new();
     match each {
@@ -239,7 +239,7 @@ fn bucket_key(limit: &LimitEntry, Call { caller, headers, .. }: &Call<'_>) -> u6
 }
 
 /// A limit in words, such as `5 requests in 1s per caller`.
-pub(crate) fn describe(limit: &LimitEntry) -> String {
+pub fn describe(limit: &LimitEntry) -> String {
     let amount = limit.amount;
     let per = duration::format(limit.per);
     let unit = limit.unit.as_str();
