@@ -39,8 +39,11 @@ impl Format {
     /// relays; virtual IPs of endpoints, and exports without failover; aliases, external services
     /// and the origins of services.
     pub const EIGHTH: Self = Self(8);
+    /// Policies and Guardrails for services that are not exported; outside clients as a class of
+    /// callers; budgets of workspaces.
+    pub const NINTH: Self = Self(9);
     /// What this release reads and writes.
-    pub const CURRENT: Self = Self::EIGHTH;
+    pub const CURRENT: Self = Self::NINTH;
 
     /// Parses a stored format number; `None` if a newer release wrote it.
     pub fn from_stored(number: u8) -> Option<Self> {

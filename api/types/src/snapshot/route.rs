@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::duration;
 use crate::format::Format;
-use crate::id::{ClusterName, ServiceName};
+use crate::id::{ClusterName, ServiceName, Timestamp};
 use crate::resource::route::{
     self, HttpFilter, HttpMatch, HttpRetry, Patterns, SessionPersistence,
 };
@@ -59,6 +59,18 @@ pub struct RouteRule {
     /// Without it, sessions are placed by a hash of their key and move when endpoints are added.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session_secret: Option<SessionSecret>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rolled_back: Option<Box<RolledBack>>,
+}
+
+/// The target of a rollout that was rolled back. It does not keep the sessions that it had then.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct RolledBack {
+    pub service: ServiceName,
+    pub cluster: Option<ClusterName>,
+    /// Sessions that began later are not affected.
+    pub until: Timestamp,
 }
 
 /// The key with which all gateways of a federation encrypt and authenticate session tokens.
@@ -90,7 +102,11 @@ impl RouteRule {
             retry,
             session,
             session_secret,
+            rolled_back,
         } = self;
+        if rolled_back.is_some() {
+            return Format::NINTH;
+        }
         if session_secret.is_some() {
             return Format::EIGHTH;
         }
@@ -115,6 +131,9 @@ impl RouteRule {
 
     /// Converts the rule for an older reader; `None` if the reader lacks this kind of route.
     pub(super) fn for_reader(mut self, reader: Format) -> Option<Self> {
+        if reader < Format::NINTH {
+            self.rolled_back = None;
+        }
         if reader < Format::EIGHTH {
             self.session_secret = None;
         }

@@ -118,7 +118,14 @@ pub(super) fn pinned_backend<'a>(
 ) -> Option<(&'a WeightedBackend, Pin)> {
     let mut tokens = request_tokens(rule.session.as_ref()?, rule.session_secret, http);
     let token = tokens.find(|token| token.key == draw)?;
-    token.pins().iter().find_map(|pin| Some((backend_of(rule, dialled_port, pin)?, *pin)))
+    let (backend, pin) =
+        token.pins().iter().find_map(|pin| Some((backend_of(rule, dialled_port, pin)?, *pin)))?;
+    let is_rolled_back = rule.rolled_back.as_ref().is_some_and(|target| {
+        target.service == backend.service
+            && target.cluster.as_ref().is_none_or(|cluster| pin.is_cluster(cluster))
+            && token.created_s <= target.until.unix_ms / 1_000
+    });
+    (!is_rolled_back).then_some((backend, pin))
 }
 
 /// A rule may name one service several times, each time with another cluster.
