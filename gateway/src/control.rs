@@ -442,11 +442,7 @@ impl GatewayControl {
         loop {
             ticks.tick().await;
             match self.workers.request_all(Worker::report_traffic).await.map(traffic::merge) {
-                Ok(mut report) => {
-                    // An edge's local Services are not services of the federation.
-                    report.entries.retain(|entry| !entry.key.service.is_local());
-                    self.traffic.put(report);
-                }
+                Ok(report) => self.traffic.put(report),
                 // The gateway is stopping.
                 Err(_) => std::future::pending().await,
             }

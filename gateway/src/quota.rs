@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 use rialto_routing::admission::quota::QuotaClient;
 use rialto_routing::runtime::Runtime;
 use rialto_types::id::ClusterName;
-use rialto_types::quota::{Demands, QuotaShares};
+use rialto_types::quota::{Demands, Quota, QuotaShares};
 use rialto_types::snapshot::Snapshot;
 use tokio::time::{MissedTickBehavior, interval};
 
@@ -54,7 +54,10 @@ impl LocalQuotas {
         let client = self.client.lock();
         let shares = client.shares().map(|(quota, share)| {
             let percent = f64::from(share) * 100.0 / f64::from(rialto_types::quota::WHOLE);
-            let limit = format!("{} limits[{}]", quota.service, quota.place);
+            let limit = match quota.place {
+                Quota::CAPACITY => format!("{} capacity", quota.service),
+                place => format!("{} limits[{place}]", quota.service),
+            };
             serde_json::json!({ "limit": limit, "percent": percent })
         });
         shares.collect()

@@ -166,9 +166,17 @@ fn access_constraints() -> Vec<(&'static str, Value)> {
         "has(self.jwt) || !has(self.rules) || self.rules.all(rule, !has(rule.claims))",
         "claims need jwt, which says whose tokens are trusted",
     );
+    // A merge patch drops an emptied `from`, so only the previous version shows the mistake.
+    let keeps_callers = (
+        "self.action != 'ALLOW' || !has(self.rules) || !has(oldSelf.rules) || \
+         size(self.rules.filter(r, has(r.from))) >= size(oldSelf.rules.filter(r, has(r.from))) || \
+         size(self.rules.filter(r, !has(r.from))) <= size(oldSelf.rules.filter(r, !has(r.from)))",
+        "a rule lost its last caller and would allow everybody; remove the rule, or write \
+         from: [{everybody: true}]",
+    );
     let keys = ("has(self.jwksUri) != has(self.jwks)", "needs exactly one of jwksUri and jwks");
     vec![
-        ("", cel(&[denies_somebody, claims_need_jwt])),
+        ("", cel(&[denies_somebody, claims_need_jwt, keeps_callers])),
         ("jwt", cel(&[keys])),
         ("jwt.audiences", json!({"minItems": 1, "maxItems": limits::POLICY_RULES_MAX})),
         ("rules.*.claims", at_most(limits::POLICY_RULES_MAX)),

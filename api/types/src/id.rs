@@ -346,6 +346,13 @@ impl ServiceName {
         Self { namespace: self.namespace.clone(), name }
     }
 
+    /// Undoes [`Self::to_local`].
+    pub fn strip_local(&mut self) {
+        if let Some(name) = self.name.as_str().strip_suffix(LOCAL_SUFFIX) {
+            self.name = ResourceName(name.into());
+        }
+    }
+
     /// Whether the name comes from [`Self::to_local`].
     pub fn is_local(&self) -> bool {
         self.name.as_str().ends_with(LOCAL_SUFFIX)

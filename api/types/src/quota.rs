@@ -20,6 +20,11 @@ pub struct Quota {
     pub place: u32,
 }
 
+impl Quota {
+    /// The `place` of a service's capacity, which is shared like a limit.
+    pub const CAPACITY: u32 = u32::MAX;
+}
+
 /// Identifies one allocation of all quotas; the newer one wins.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]

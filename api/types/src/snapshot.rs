@@ -14,8 +14,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::format::Format;
 use crate::id::{
-    ClusterName, EndpointName, Hostname, Namespace, NamespaceOwners, NamespacePattern, PortName,
-    ResourceName, Revision, ServiceName, TrustDomain,
+    ClusterName, EndpointName, Hostname, Namespace, NamespacePattern, PortName, ResourceName,
+    Revision, ServiceName, TrustDomain,
 };
 use crate::local::LocalEndpoint;
 use crate::map::Map;
@@ -31,14 +31,18 @@ use crate::resource::stateful::StatefulEntry;
 
 mod access;
 mod addresses;
+mod exposure;
 mod limit;
+mod owners;
 mod route;
 mod traffic;
 
 pub use access::{AccessGuardrails, IsolationEntry};
 pub use addresses::{AssignedAddress, AssignedAddresses};
+pub use exposure::ExposureEntry;
 pub use limit::{LimitEntry, LimitKey};
-pub use route::{MirrorEntry, RouteEntry, RouteRule, SessionSecret, WeightedBackend};
+pub use owners::OwnersEntry;
+pub use route::{MirrorEntry, RolledBack, RouteEntry, RouteRule, SessionSecret, WeightedBackend};
 pub use traffic::{
     BreakerGuardrails, FallbackEntry, FaultEntry, FromPolicy, ImportanceEntry, TrafficEntry,
 };
@@ -103,14 +107,6 @@ impl NamesEntry {
     pub fn new(cluster: ClusterName, namespaces: Option<Vec<Namespace>>) -> Self {
         Self { cluster, namespaces, imports: ImportSettings::default() }
     }
-}
-
-/// Namespace ownership, for attributing callers to workspaces in metrics.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct OwnersEntry {
-    /// The workspace that owns each namespace.
-    pub workspaces: NamespaceOwners,
 }
 
 /// A service that at least one cluster exports.
@@ -275,9 +271,14 @@ impl AccessEntry {
         Self { service, policies, guardrails: AccessGuardrails::default() }
     }
 
-    /// Denies all callers. They see the policy's name in the error.
+    /// Stands in for an entry that a gateway could not read.
     pub fn deny_all(service: ServiceName) -> Self {
-        let name = "needs-a-newer-gateway".parse().expect("a valid name");
+        Self::closed(service, "needs-a-newer-gateway")
+    }
+
+    /// Denies all callers. Their error has `reason` as the name of the policy.
+    pub fn closed(service: ServiceName, reason: &'static str) -> Self {
+        let name = reason.parse().expect("a valid name");
         let everybody = CompiledRule::default();
         let rules = vec![everybody];
         let policy = CompiledPolicy { name, action: AccessAction::Deny, rules, jwt: None };
@@ -306,7 +307,7 @@ pub struct CompiledRule {
 
 /// A `policy::AccessSource` with workspaces expanded to namespaces. An empty list matches everyone.
 /// A workspace without namespaces compiles to `Some(vec![])`, which matches nobody.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct CompiledSource {
     pub identities: Vec<IdentityPattern>,
@@ -315,6 +316,10 @@ pub struct CompiledSource {
 }
 
 impl CompiledSource {
+    pub fn nobody() -> Self {
+        Self { namespaces: Some(Vec::new()), ..Self::default() }
+    }
+
     /// Whether no field is set, so that it matches every caller.
     pub fn is_unrestricted(&self) -> bool {
         self.identities.is_empty() && self.clusters.is_empty() && self.namespaces.is_none()
@@ -366,8 +371,7 @@ impl SnapshotEntry {
             }
             SnapshotEntry::Traffic(entry) => entry.format(),
             SnapshotEntry::Access(entry) => entry.format(),
-            SnapshotEntry::Owners(entry) if entry.workspaces.has_patterns() => Format::EIGHTH,
-            SnapshotEntry::Owners(_) => Format::SEVENTH,
+            SnapshotEntry::Owners(entry) => entry.format(),
             SnapshotEntry::AccessAudit(_) | SnapshotEntry::Host(_) => Format::EIGHTH,
             SnapshotEntry::Import(entry) if entry.origin.is_some() => Format::EIGHTH,
             SnapshotEntry::Names(entry) if !entry.imports.is_default() => Format::EIGHTH,
@@ -401,22 +405,16 @@ impl SnapshotEntry {
                 entry.for_reader(reader).map(Box::new).map(SnapshotEntry::Traffic)
             }
             SnapshotEntry::Access(entry) => {
-                Some(SnapshotEntry::Access(entry.clone().for_format_7()))
+                Some(SnapshotEntry::Access(entry.clone().for_reader(reader)))
             }
-            SnapshotEntry::Owners(entry) if reader == Format::SEVENTH => {
-                let mut entry = entry.clone();
-                entry.workspaces.drop_patterns();
-                Some(SnapshotEntry::Owners(entry))
-            }
+            SnapshotEntry::Owners(entry) => entry.for_reader(reader).map(SnapshotEntry::Owners),
             SnapshotEntry::Import(entry) => {
                 Some(SnapshotEntry::Import(ImportEntry { origin: None, ..entry.clone() }))
             }
             SnapshotEntry::Names(NamesEntry { cluster, namespaces, .. }) => {
                 Some(SnapshotEntry::Names(NamesEntry::new(cluster.clone(), namespaces.clone())))
             }
-            SnapshotEntry::AccessAudit(_) | SnapshotEntry::Host(_) | SnapshotEntry::Owners(_) => {
-                self.substitute()
-            }
+            SnapshotEntry::AccessAudit(_) | SnapshotEntry::Host(_) => self.substitute(),
         }
     }
 

@@ -54,7 +54,7 @@ pub struct CallerInfo {
 }
 
 impl CallerInfo {
-    fn is_edge(&self) -> bool {
+    pub(crate) fn is_edge(&self) -> bool {
         self.identity.as_ref().is_some_and(SpiffeId::is_edge_caller)
     }
 }
@@ -474,6 +474,11 @@ fn is_unnamed_edge(source: &CompiledSource, caller: &CallerInfo) -> bool {
     };
     !source.is_unrestricted()
         && !source.identities.iter().any(|it| it.names_gateway() && it.matches(edge))
+}
+
+/// Whether the caller is an outside client, and all sources are meant for others.
+pub(crate) fn only_by_membership(sources: &[CompiledSource], caller: &CallerInfo) -> bool {
+    !sources.is_empty() && sources.iter().all(|source| is_unnamed_edge(source, caller))
 }
 
 /// Whether the caller matches any source, or `sources` is empty. An unauthenticated caller matches

@@ -56,6 +56,8 @@ pub struct ServiceState {
     pub adaptive: AdaptiveLimit,
     pub(crate) capacity_in_flight: ConcurrencyLimit,
     pub(crate) capacity_rate: Arc<RateGate>,
+    /// The demand on the capacity, and what the cluster's other gateways and edges leave of it.
+    pub(crate) capacity_pool: Arc<RateLimiter>,
     pub endpoints: EndpointStats,
     /// What is spent of the service's own retry budget, in hundredths of a retry.
     pub(crate) retries_spent: Arc<AtomicU32>,
@@ -95,7 +97,9 @@ impl Runtime {
 impl<'a> GatewayView<'a> {
     /// A service's TrafficPolicy and its counters; `None` if it has no policy.
     pub fn policy(&self, service: &ServiceName) -> Option<(&'a TrafficEntry, &'a ServiceState)> {
-        Some((self.snapshot.traffic.get(service)?, self.runtime.service(service)?))
+        // An edge's local Service has the counters of the service's own name.
+        let entry = self.snapshot.traffic.get(service)?;
+        Some((entry, self.runtime.service(&entry.service)?))
     }
 }
 

@@ -4,22 +4,26 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
 use crate::limits;
+use rialto_types::id::ServiceName;
 use rialto_types::traffic::{LinkReport, TrafficCounts, TrafficKey, TrafficRecord, TrafficReport};
 
 /// The result keeps the first report's interval, so consecutive results have no gap between them.
 pub(crate) fn merge(reports: Vec<TrafficReport>) -> TrafficReport {
     let mut reports = reports.into_iter();
     let mut merged = reports.next().unwrap_or_default();
-    let of_entry = |entry: TrafficRecord| (entry.key, entry.counts);
     let of_link = |link: LinkReport| ((link.cluster.clone(), link.gateway.clone()), link);
-    let mut entries: BTreeMap<TrafficKey, TrafficCounts> =
-        merged.entries.drain(..).map(of_entry).collect();
+    let mut entries: BTreeMap<TrafficKey, TrafficCounts> = BTreeMap::new();
+    // Calls to an edge's local Service count for the service of that name.
+    let mut add = |TrafficRecord { mut key, counts }| {
+        key.service.strip_local();
+        key.backend.iter_mut().for_each(ServiceName::strip_local);
+        entries.entry(key).or_default().merge(&counts);
+    };
+    merged.entries.drain(..).for_each(&mut add);
     let mut links: BTreeMap<_, LinkReport> = merged.links.drain(..).map(of_link).collect();
     for report in reports {
         merged.other.merge(&report.other);
-        for (key, counts) in report.entries.into_iter().map(of_entry) {
-            entries.entry(key).or_default().merge(&counts);
-        }
+        report.entries.into_iter().for_each(&mut add);
         for (key, link) in report.links.into_iter().map(of_link) {
             match links.entry(key) {
                 Entry::Occupied(mut known) => merge_link(known.get_mut(), &link),

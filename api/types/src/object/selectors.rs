@@ -38,11 +38,18 @@ pub(super) fn check(field: fmt::Arguments<'_>, value: &Value) -> Result<(), Fiel
             if name == "matches" {
                 return Ok(());
             }
+            if name == "from" {
+                check_everybody(field, value)?;
+            }
             match SELECTORS.iter().find(|(selector, _)| selector == name) {
                 Some((_, all)) if value.as_array().is_some_and(Vec::is_empty) => {
+                    let how = match name.as_str() {
+                        "from" => "write `[{everybody: true}]`".to_owned(),
+                        _ => format!("leave `{name}` out"),
+                    };
                     let reason = format!(
                         "is an empty list; to match nothing, remove the rule or object that \
-                         contains it; to match {all}, leave `{name}` out"
+                         contains it; to match {all}, {how}"
                     );
                     invalid(field.to_string(), reason)
                 }
@@ -62,4 +69,17 @@ pub(super) fn check(field: fmt::Arguments<'_>, value: &Value) -> Result<(), Fiel
         }),
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => Ok(()),
     }
+}
+
+/// `everybody: false` would be stored as an empty entry, which matches every caller too.
+fn check_everybody(field: fmt::Arguments<'_>, from: &Value) -> Result<(), FieldError> {
+    for (at, entry) in from.as_array().into_iter().flatten().enumerate() {
+        let is_alone = entry.as_object().is_some_and(|fields| fields.len() == 1);
+        if entry.get("everybody").is_some_and(|value| *value != true || !is_alone) {
+            let reason = "must be `true` and the only field of its entry; to match fewer callers, \
+                          replace it with `identities`, `workspaces` or `clusters`";
+            return invalid(format!("{field}[{at}].everybody"), reason);
+        }
+    }
+    Ok(())
 }

@@ -143,6 +143,10 @@ pub struct AccessRule {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct AccessSource {
+    /// Every caller, including unauthenticated clients and those of edge gateways. It must be the
+    /// entry's only field.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub everybody: bool,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub identities: Vec<IdentityPattern>,
     /// The cluster that the caller runs in.
@@ -313,6 +317,9 @@ impl ResourceSpec for AccessPolicySpec {
     }
 
     fn format(&self) -> Format {
+        if self.rules.iter().any(|rule| names_everybody(&rule.from)) {
+            return Format::NINTH;
+        }
         if self.mode.is_enforced() && self.jwt.is_none() { Format::FIRST } else { Format::EIGHTH }
     }
 
@@ -321,6 +328,10 @@ impl ResourceSpec for AccessPolicySpec {
         let sources: Vec<_> = sources("spec.rules", &self.rules, |rule| &rule.from).collect();
         add_sources(found, &sources);
     }
+}
+
+fn names_everybody(from: &[AccessSource]) -> bool {
+    from.iter().any(|source| source.everybody)
 }
 
 fn add_targets(found: &mut References<'_>, targets: &[TargetRef]) {

@@ -1,9 +1,11 @@
-//! The Guardrails in an access entry, and the entry's form for gateways that know neither
-//! Guardrails nor namespace patterns. That form never allows a call that the entry denies.
+//! The Guardrails in an access entry, and the entry's form for gateways of earlier releases.
+//! That form never allows a call that the entry denies.
 
 use serde::{Deserialize, Serialize};
 
-use super::{AccessEntry, CompiledPolicy, CompiledRule, CompiledSource, guardrail_as_policy};
+use super::{
+    AccessEntry, CompiledPolicy, CompiledRule, CompiledSource, ExposureEntry, guardrail_as_policy,
+};
 use crate::format::Format;
 use crate::id::{NamespacePattern, ResourceName};
 use crate::resource::policy::AccessAction;
@@ -18,6 +20,9 @@ pub struct AccessGuardrails {
     /// A caller must pass all of these.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub isolation: Vec<IsolationEntry>,
+    /// An outside client must also pass all of these.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub exposure: Vec<ExposureEntry>,
 }
 
 /// Denies every caller outside `namespaces`.
@@ -31,7 +36,7 @@ pub struct IsolationEntry {
 
 impl AccessGuardrails {
     pub fn is_empty(&self) -> bool {
-        self.deny_by_default.is_none() && self.isolation.is_empty()
+        self.deny_by_default.is_none() && self.isolation.is_empty() && self.exposure.is_empty()
     }
 }
 
@@ -43,31 +48,51 @@ impl AccessEntry {
 
     /// The oldest format that can represent this entry.
     pub(super) fn format(&self) -> Format {
+        if !self.guardrails.exposure.is_empty() {
+            return Format::NINTH;
+        }
         let rules = self.policies.iter().flat_map(|policy| &policy.rules);
         let has_patterns = rules.flat_map(|rule| &rule.from).any(CompiledSource::has_patterns);
         let is_new = has_patterns || !self.guardrails.is_empty() || self.uses_tokens();
         if is_new { Format::EIGHTH } else { Format::FIRST }
     }
 
+    /// A gateway before format 8 accepts no calls from edges, so `exposure` does not concern it.
+    pub(super) fn for_reader(mut self, reader: Format) -> Self {
+        if reader < Format::EIGHTH {
+            return self.for_format_7();
+        }
+        for exposure in std::mem::take(&mut self.guardrails.exposure) {
+            if self.guardrails.deny_by_default.is_none() {
+                self.default_to(&exposure.guardrail, vec![CompiledRule::default()]);
+            }
+            let allowing = self.policies.iter_mut().filter(|it| it.action == AccessAction::Allow);
+            allowing.flat_map(|it| &mut it.rules).for_each(|rule| exposure.narrow(rule));
+        }
+        self
+    }
+
+    /// Adds an ALLOW policy in a Guardrail's name, unless the service has one.
+    fn default_to(&mut self, guardrail: &ResourceName, rules: Vec<CompiledRule>) {
+        let (name, action) = (guardrail_as_policy(guardrail), AccessAction::Allow);
+        if self.policies.iter().all(|policy| policy.action != action) {
+            self.policies.push(CompiledPolicy { name, action, rules, jwt: None });
+        }
+    }
+
     /// Expresses Guardrails as ALLOW policies. A pattern cannot be expressed, so it matches no
     /// caller in an ALLOW rule, and every caller in a DENY rule. An entry that uses tokens denies
     /// every call.
-    pub(super) fn for_format_7(mut self) -> Self {
+    fn for_format_7(mut self) -> Self {
         if self.uses_tokens() {
             return Self::deny_all(self.service);
         }
-        let AccessGuardrails { deny_by_default, isolation } = std::mem::take(&mut self.guardrails);
-        if self.policies.iter().all(|policy| policy.action != AccessAction::Allow) {
-            let allow = |guardrail: &ResourceName, rules| CompiledPolicy {
-                name: guardrail_as_policy(guardrail),
-                action: AccessAction::Allow,
-                rules,
-                jwt: None,
-            };
-            let everybody = CompiledRule::default();
-            let closed = deny_by_default.map(|guardrail| allow(&guardrail, Vec::new()));
-            let open = isolation.first().map(|first| allow(&first.guardrail, vec![everybody]));
-            self.policies.extend(closed.or(open));
+        let AccessGuardrails { deny_by_default, isolation, exposure: _ } =
+            std::mem::take(&mut self.guardrails);
+        if let Some(guardrail) = &deny_by_default {
+            self.default_to(guardrail, Vec::new());
+        } else if let Some(first) = isolation.first() {
+            self.default_to(&first.guardrail, vec![CompiledRule::default()]);
         }
         for CompiledPolicy { action, rules, .. } in &mut self.policies {
             for rule in rules {
@@ -92,8 +117,7 @@ impl IsolationEntry {
     /// whole workspaces, so two patterns are either equal or disjoint.
     fn narrow(&self, rule: &mut CompiledRule) {
         if rule.from.is_empty() {
-            let (identities, clusters) = (Vec::new(), Vec::new());
-            rule.from.push(CompiledSource { identities, clusters, namespaces: None });
+            rule.from.push(CompiledSource::default());
         }
         for source in &mut rule.from {
             let namespaces = source.namespaces.get_or_insert_with(|| self.namespaces.clone());

@@ -42,6 +42,9 @@ pub struct TrafficEntry {
     pub balancing: Option<FromPolicy<Box<LoadBalancing>>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub capacity: Option<FromPolicy<BTreeMap<ClusterName, Capacity>>>,
+    /// Whether edges share its limits with the gateways, and apply them to `Service` backends too.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub covers_edges: bool,
 }
 
 /// The Guardrails that set the maxima of the circuit breaker, where its own policy does not.
@@ -130,7 +133,14 @@ impl TrafficEntry {
             fallback: None,
             balancing: None,
             capacity: None,
+            covers_edges: false,
         }
+    }
+
+    /// Only what admission control needs to protect the service's endpoints.
+    pub fn for_admission(&self) -> Self {
+        let (ejection, retry_budget, faults, fallback, balancing) = Default::default();
+        Self { ejection, retry_budget, faults, fallback, balancing, ..self.clone() }
     }
 
     /// The oldest format that can represent this entry.
@@ -149,7 +159,11 @@ impl TrafficEntry {
             fallback: _,
             balancing,
             capacity,
+            covers_edges,
         } = self;
+        if *covers_edges {
+            return Format::NINTH;
+        }
         let prioritized = importance.iter().flat_map(|it| &it.value).flat_map(|it| &it.from);
         let faulted = faults.iter().flat_map(|it| &it.value).flat_map(|it| &it.from);
         if !breaker_guardrails.is_empty()
@@ -175,7 +189,10 @@ impl TrafficEntry {
 
     /// Drops what an older gateway does not support; `None` if nothing is left.
     pub(super) fn for_reader(&self, reader: Format) -> Option<Self> {
-        let mut entry = self.clone().for_format_7();
+        let mut entry = Self { covers_edges: false, ..self.clone() };
+        if reader < Format::EIGHTH {
+            entry = entry.for_format_7();
+        }
         if reader < Format::SEVENTH {
             entry = entry.for_format_6();
         }

@@ -21,13 +21,11 @@ pub(super) fn compile(state: &State, service: &ServiceName) -> Option<AccessEntr
     let referrers = state.referrers(&Reference::Service(service.clone()));
     keys.extend(referrers.filter(|it| it.spec.kind() == Kind::AccessPolicy).map(Resource::key));
     let all = keys.iter().map(|key| compile_versions(state, key, service)).collect();
-    let mut nobody = compile_source(&AccessSource::default(), state);
-    nobody.namespaces = Some(Vec::new());
     let is_closed = || {
         let guardrails = state.guardrails_in(&state.scope_of(&service.namespace));
         state.has_service(service) && guardrails.iter().any(|(_, spec)| spec.deny_by_default)
     };
-    let policies = versions::combine(all, &nobody, is_closed);
+    let policies = versions::combine(all, &CompiledSource::nobody(), is_closed);
     (!policies.is_empty()).then(|| AccessEntry::new(service.clone(), policies))
 }
 
@@ -37,7 +35,7 @@ fn compile_versions(state: &State, key: &Key, service: &ServiceName) -> versions
     let compiled = in_force.into_iter().chain(state.restrictions(key)).map(|spec| {
         let Spec::AccessPolicy(spec) = spec else { return None };
         let is_target = spec.target_refs.iter().any(|target| target.name == service.name);
-        (is_target && spec.mode.is_enforced()).then(|| compile_policy(&key.name, spec, state))
+        (is_target && spec.mode.is_enforced()).then(|| compile_policy(key, spec, state))
     });
     compiled.collect()
 }
@@ -47,7 +45,7 @@ fn compile_versions(state: &State, key: &Key, service: &ServiceName) -> versions
 pub(super) fn compile_audit(state: &State, service: &ServiceName) -> Option<AccessEntry> {
     let audited = state.referrers(&Reference::Service(service.clone())).filter_map(|resource| {
         let Spec::AccessPolicy(spec) = &resource.spec else { return None };
-        (!spec.mode.is_enforced()).then(|| compile_policy(&resource.metadata.name, spec, state))
+        (!spec.mode.is_enforced()).then(|| compile_policy(&resource.key(), spec, state))
     });
     let audited: Vec<CompiledPolicy> = audited.collect();
     if audited.is_empty() {
@@ -105,12 +103,12 @@ pub(super) fn check_operations(state: &State, resource: &Resource, problems: &mu
     }
 }
 
-/// Warns about empty rules, which match everything. Earlier releases stored an empty list such as
-/// `identities: []` in this shape.
-pub(super) fn check_empty_rules(resource: &Resource, problems: &mut Vec<Problem>) {
+/// Warns about rules that match everything because something is left out. Editors and earlier
+/// releases store an emptied list in this shape.
+pub(super) fn check_empty_rules(state: &State, resource: &Resource, problems: &mut Vec<Problem>) {
     let mut warn = |field: String, detail: String| {
         let hint = "if it was written with an empty list, fill the list or remove it; to match all \
-                    callers on purpose, name their `clusters` or the identity `spiffe://*/*`";
+                    callers on purpose, write `from: [{everybody: true}]`";
         let problem = Problem::new(Code::Invalid, detail).with_subject(resource.key());
         problems.push(problem.with_field(field).with_hint(hint));
     };
@@ -121,17 +119,21 @@ pub(super) fn check_empty_rules(resource: &Resource, problems: &mut Vec<Problem>
         }
     }
     let Spec::AccessPolicy(spec) = &resource.spec else { return };
-    // With `jwt`, an empty rule is the way to allow every valid token.
-    if spec.action == AccessAction::Deny || spec.jwt.is_some() {
+    if spec.action == AccessAction::Deny {
         return;
     }
+    let allows = match (requiring_callers(state, &resource.key()), &spec.jwt) {
+        (Some(name), _) => format!("allows nobody, because Guardrail {name} requires callers"),
+        (None, Some(_)) => "allows every caller with a matching token".into(),
+        (None, None) => "allows every caller".into(),
+    };
     for (number, rule) in spec.rules.iter().enumerate() {
         let field = format!("spec.rules[{number}]");
-        if *rule == AccessRule::default() {
-            warn(field.clone(), format!("rule {number} is empty and allows every caller"));
+        if rule.from.is_empty() {
+            warn(field.clone(), format!("rule {number} has no `from` and {allows}"));
         }
         if let Some(at) = rule.from.iter().position(|source| *source == AccessSource::default()) {
-            let detail = format!("an empty `from` entry of rule {number} allows every caller");
+            let detail = format!("an empty `from` entry of rule {number} {allows}");
             warn(format!("{field}.from[{at}]"), detail);
         }
         if let Some(at) = rule.to.iter().position(AccessOperation::matches_all) {
@@ -141,14 +143,26 @@ pub(super) fn check_empty_rules(resource: &Resource, problems: &mut Vec<Problem>
     }
 }
 
-fn compile_policy(name: &ResourceName, spec: &AccessPolicySpec, state: &State) -> CompiledPolicy {
+/// The Guardrail under which the ALLOW rules of a policy must name their callers.
+fn requiring_callers<'a>(state: &'a State, policy: &Key) -> Option<&'a ResourceName> {
+    let guardrails = state.guardrails_in(&state.scope_of(policy.namespace.as_ref()?));
+    guardrails.into_iter().find(|(_, spec)| spec.require_callers).map(|(name, _)| name)
+}
+
+fn compile_policy(key: &Key, spec: &AccessPolicySpec, state: &State) -> CompiledPolicy {
+    let is_strict = spec.action == AccessAction::Allow && requiring_callers(state, key).is_some();
+    let callers = |from: &[AccessSource]| {
+        let named = from.iter().filter(|source| !is_strict || **source != AccessSource::default());
+        let named: Vec<_> = named.map(|source| compile_source(source, state)).collect();
+        if is_strict && named.is_empty() { vec![CompiledSource::nobody()] } else { named }
+    };
     let rule = |rule: &AccessRule| CompiledRule {
-        from: rule.from.iter().map(|source| compile_source(source, state)).collect(),
+        from: callers(&rule.from),
         to: rule.to.clone(),
         claims: rule.claims.clone(),
     };
     let rules = spec.rules.iter().map(rule).collect();
-    CompiledPolicy { name: name.clone(), action: spec.action, rules, jwt: spec.jwt.clone() }
+    CompiledPolicy { name: key.name.clone(), action: spec.action, rules, jwt: spec.jwt.clone() }
 }
 
 /// An unknown workspace has no namespaces, so a source that names only those matches no caller.

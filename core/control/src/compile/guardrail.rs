@@ -4,10 +4,12 @@
 use std::collections::BTreeSet;
 
 use rialto_types::id::{NamespacePattern, ResourceName, ServiceName};
+use rialto_types::object::Kind;
+use rialto_types::rbac::Scope;
 use rialto_types::resource::policy::{GuardrailSpec, TenantIsolation};
 use rialto_types::snapshot::{
-    AccessEntry, AccessGuardrails, FromPolicy, IsolationEntry, LimitEntry, TrafficEntry,
-    guardrail_as_policy,
+    AccessEntry, AccessGuardrails, ExposureEntry, FromPolicy, IsolationEntry, LimitEntry,
+    TrafficEntry, guardrail_as_policy,
 };
 
 use super::traffic::compile_limit;
@@ -18,9 +20,14 @@ pub(super) fn add_access(
     service: &ServiceName,
     entry: Option<AccessEntry>,
 ) -> Option<AccessEntry> {
+    // The entry disappears with the service and its policies.
+    if entry.is_none() && !state.has_service(service) {
+        return None;
+    }
     let tenant = state.workspace_of(&service.namespace).and_then(|it| state.tenant_of(it));
     let mut guardrails = AccessGuardrails::default();
-    for (name, spec) in above(state, service) {
+    for (name, spec) in state.guardrails_in(&state.scope_of(&service.namespace)) {
+        guardrails.exposure.extend(exposure(state, name, spec, tenant.is_some()));
         if spec.deny_by_default {
             guardrails.deny_by_default.get_or_insert_with(|| name.clone());
         }
@@ -34,6 +41,46 @@ pub(super) fn add_access(
     }
     let entry = entry.unwrap_or_else(|| AccessEntry::new(service.clone(), Vec::new()));
     Some(AccessEntry { guardrails, ..entry })
+}
+
+/// Outside clients belong to no tenant, so isolation admits only the Gateways that the Guardrail
+/// lists or, without a list, those of the workspaces that it exempts.
+fn exposure(
+    state: &State,
+    name: &ResourceName,
+    spec: &GuardrailSpec,
+    has_tenant: bool,
+) -> Option<ExposureEntry> {
+    let guardrail = name.clone();
+    if let Some(gateways) = spec.gateways.clone() {
+        return Some(ExposureEntry { guardrail, gateways, namespaces: Vec::new() });
+    }
+    let isolation = spec.isolation.as_ref().filter(|_| has_tenant && state.covers_edges())?;
+    let namespaces = isolation.except_workspaces.iter().flat_map(|it| state.namespaces_of(it));
+    Some(ExposureEntry {
+        guardrail,
+        gateways: Vec::new(),
+        namespaces: namespaces.cloned().collect(),
+    })
+}
+
+/// The namespaces in which [`add_access`] gives every service an entry.
+pub(super) fn guarded(state: &State) -> Vec<NamespacePattern> {
+    let is_guarded = |scope: Scope, has_tenant: bool| {
+        state.guardrails_in(&scope).iter().any(|(_, it)| {
+            it.deny_by_default || it.gateways.is_some() || (it.isolation.is_some() && has_tenant)
+        })
+    };
+    if !state.covers_edges() {
+        return Vec::new();
+    }
+    if is_guarded(Scope::Federation, false) {
+        return vec!["*".parse().expect("a pattern")];
+    }
+    let workspaces = state.resources(Kind::Workspace).map(|it| &it.metadata.name);
+    let workspaces = workspaces
+        .filter(|it| is_guarded(Scope::Workspace((*it).clone()), state.tenant_of(it).is_some()));
+    workspaces.flat_map(|it| state.namespaces_of(it)).cloned().collect()
 }
 
 /// The namespaces from which an isolated service of the tenant may be called.

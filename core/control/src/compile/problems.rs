@@ -29,7 +29,7 @@ pub fn find(state: &State, resource: &Resource) -> Vec<Problem> {
     routes::check_weights(resource, &mut problems);
     weights::check(state, resource, &mut problems);
     access::check_operations(state, resource, &mut problems);
-    access::check_empty_rules(resource, &mut problems);
+    access::check_empty_rules(state, resource, &mut problems);
     traffic::check_applicable(state, resource, &mut problems);
     overridden::check(state, resource, &mut problems);
     check_agent_grant(resource, &mut problems);

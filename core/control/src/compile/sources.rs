@@ -107,6 +107,7 @@ impl Compilation {
             traffic,
             hosts,
             owners,
+            guardrails,
             ..
         } = state.diff(&before.state);
         let mut compiled = Self { state: state.clone(), ..before.clone() };
@@ -138,7 +139,8 @@ impl Compilation {
         }
         for service in traffic {
             let entry = traffic::compile(state, &service, problems);
-            let entry = guardrail::add_traffic(state, &service, entry).map(Box::new);
+            let mut entry = guardrail::add_traffic(state, &service, entry).map(Box::new);
+            entry.iter_mut().for_each(|entry| entry.covers_edges = state.covers_edges());
             set_entry(&mut compiled.traffic, service, entry.map(SnapshotEntry::Traffic));
         }
         compiled.index_parents(before);
@@ -146,7 +148,7 @@ impl Compilation {
             let entry = state.host_entry(&hostname).map(SnapshotEntry::Host);
             set_entry(&mut compiled.hosts, hostname, entry);
         }
-        if owners {
+        if owners || guardrails {
             compiled.owners = Arc::default();
         }
         compiled
@@ -154,9 +156,9 @@ impl Compilation {
 
     fn owners(&self) -> Option<&NamedEntry> {
         let compile = || {
-            let workspaces =
-                Some(traffic::namespace_owners(&self.state)).filter(|it| !it.is_empty())?;
-            Some(NamedEntry::new(SnapshotEntry::Owners(OwnersEntry { workspaces })))
+            let workspaces = traffic::namespace_owners(&self.state);
+            let entry = OwnersEntry { workspaces, guarded: guardrail::guarded(&self.state) };
+            (entry != OwnersEntry::default()).then(|| NamedEntry::new(SnapshotEntry::Owners(entry)))
         };
         self.owners.get_or_init(compile).as_ref()
     }
@@ -246,6 +248,11 @@ impl Compilation {
         sources.push((names.name().into(), EntrySource::Entry(Arc::new(names))));
         let selected = self.selected(&own);
         let of_services = selected.iter().flat_map(|it| self.service_sources(&own, it, true));
+        let others = self.access.keys().chain(self.traffic.keys()).chain(self.access_audit.keys());
+        let others = others.filter(|it| !selected.contains(it) && self.edges_need(&own, it));
+        let others = others.collect::<BTreeSet<_>>().into_iter();
+        let of_services =
+            of_services.chain(others.flat_map(|it| self.service_sources(&own, it, false)));
         sources.extend(of_services.filter_map(|(name, source)| Some((name, source?))));
         sources.extend(self.owners().into_iter().chain(self.hosts.values()).map(entry));
         sources.sort_by_key(|(_, source)| source.rank());
@@ -261,10 +268,14 @@ impl Compilation {
     ) -> Option<Vec<(Arc<str>, Option<EntrySource>)>> {
         let own = self.state.cluster(cluster)?;
         let was = before.state.cluster(cluster)?;
-        if own.namespaces != was.namespaces || own.spec.imports != was.spec.imports {
+        if own.namespaces != was.namespaces
+            || own.spec.imports != was.spec.imports
+            || self.state.covers_edges() != before.state.covers_edges()
+        {
             return None;
         }
         let mut services = self.state.changed_addresses(&before.state, cluster)?;
+        services.extend(self.state.changed_holdings(&before.state, cluster));
         services.extend(
             self.services.diff_since(&before.services).into_iter().map(|it| it.key.clone()),
         );
@@ -308,8 +319,9 @@ impl Compilation {
             let addresses = ServiceAddresses::new(&self.state, cluster, service);
             EntrySource::Service(service.clone(), addresses)
         });
-        let of_kind = |kind: &str, entries: &Map<ServiceName, NamedEntry>| {
-            let named = entries.get(name).filter(|_| current.is_some());
+        let has_policies = current.is_some() || self.edges_need(own, name);
+        let of_kind = |kind: &str, entries: &Map<ServiceName, NamedEntry>, is_needed: bool| {
+            let named = entries.get(name).filter(|_| is_needed);
             let source = named.map(|named| EntrySource::Entry(named.entry.clone()));
             (named.map_or_else(|| format!("{kind}/{name}").into(), |it| it.name.clone()), source)
         };
@@ -324,11 +336,11 @@ impl Compilation {
         let new_name = || SnapshotEntry::service_entry_name(name).into();
         [
             (current.map_or_else(new_name, |it| it.entry_name.clone()), service),
-            of_kind("route", &self.routes),
-            of_kind("access", &self.access),
+            of_kind("route", &self.routes, current.is_some()),
+            of_kind("access", &self.access, has_policies),
             (format!("import/{name}").into(), import),
-            of_kind("traffic", &self.traffic),
-            of_kind("audit", &self.access_audit),
+            of_kind("traffic", &self.traffic, has_policies),
+            of_kind("audit", &self.access_audit, has_policies),
         ]
     }
 

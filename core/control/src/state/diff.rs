@@ -31,6 +31,8 @@ pub struct StateDiff {
     pub hosts: BTreeSet<Hostname>,
     /// Whether the namespaces of any workspace may have changed.
     pub owners: bool,
+    /// Whether any Guardrail, or what it means, may have changed.
+    pub guardrails: bool,
     /// Whether any role or binding may have changed.
     pub grants: bool,
 }
@@ -55,6 +57,13 @@ impl State {
                 old.into_iter().chain(new).for_each(|it| self.add_affected(it, &mut diff));
             }
         }
+        let rollouts = self.rollouts.diff_since(&before.rollouts);
+        diff.routes.extend(rollouts.into_iter().map(|it| it.key.clone()));
+        if self.covers_edges() != before.covers_edges() {
+            let changed =
+                self.resources(Kind::Guardrail).chain(self.resources(Kind::TrafficPolicy));
+            changed.for_each(|resource| self.add_affected(resource, &mut diff));
+        }
         diff.access.extend(self.changed_restrictions(before));
         if diff.owners {
             diff.access.extend(self.statements.restricted_services().cloned());
@@ -72,6 +81,12 @@ impl State {
             let guarded: Vec<ServiceName> = diff.services.iter().chain(moved).cloned().collect();
             diff.access.extend(guarded.iter().cloned());
             diff.traffic.extend(guarded);
+            if diff.owners || diff.guardrails {
+                // A policy has an entry even before its service exists.
+                let targets = self.resources(Kind::AccessPolicy).flat_map(Resource::services);
+                let targets = targets.chain(self.statements.restricted_services().cloned());
+                diff.access.extend(targets.filter(|it| !self.has_service(it)));
+            }
         }
         diff
     }
@@ -96,6 +111,7 @@ impl State {
             Affects::Grants => diff.grants = true,
             Affects::Guardrails => {
                 let Spec::Guardrail(spec) = &resource.spec else { return };
+                diff.guardrails = true;
                 for service in self.services() {
                     if covers(self, &spec.scope, &Location::Namespace(service.namespace.clone())) {
                         diff.access.insert(service.clone());
@@ -112,6 +128,27 @@ impl State {
             Affects::Access => diff.access.extend(resource.services()),
             Affects::Traffic => diff.traffic.extend(resource.services()),
         }
+    }
+
+    /// Whether a cluster has reported a service, exported or not.
+    pub(crate) fn is_held_by(&self, service: &ServiceName, cluster: &ClusterName) -> bool {
+        self.clusters.get(cluster).is_some_and(|record| record.services.contains_key(service))
+    }
+
+    /// The services that a cluster has begun or ceased to report.
+    pub(crate) fn changed_holdings(
+        &self,
+        before: &Self,
+        cluster: &ClusterName,
+    ) -> Vec<ServiceName> {
+        let Some((now, then)) = self.clusters.get(cluster).zip(before.clusters.get(cluster)) else {
+            return Vec::new();
+        };
+        let changes = now.services.diff_since(&then.services).into_iter();
+        changes
+            .filter(|it| it.before.is_none() || it.after.is_none())
+            .map(|it| it.key.clone())
+            .collect()
     }
 
     /// The services whose addresses in a cluster may have changed; `None` if all may have.

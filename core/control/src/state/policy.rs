@@ -11,10 +11,11 @@ use super::{ApplyError, State};
 use crate::limits;
 
 impl State {
-    /// Whether any policy or Guardrail has a rate limit. If not, no quota messages are needed.
+    /// Whether any policy or Guardrail has a rate limit or capacity, which need quota messages.
     pub fn has_rate_limits(&self) -> bool {
         self.resources(Kind::TrafficPolicy).chain(self.resources(Kind::Guardrail)).any(|resource| {
-            matches!(&resource.spec, Spec::TrafficPolicy(spec) if !spec.limits.is_empty())
+            matches!(&resource.spec, Spec::TrafficPolicy(spec)
+                if !spec.limits.is_empty() || !spec.capacity.is_empty())
                 || matches!(&resource.spec, Spec::Guardrail(spec) if !spec.limits.is_empty())
         })
     }

@@ -10,6 +10,18 @@ impl State {
         self.agreed
     }
 
+    /// Whether policies and Guardrails apply in full to edges and their `Service` backends. That
+    /// refuses calls which earlier releases serve, so it waits for the end of the upgrade.
+    pub fn covers_edges(&self) -> bool {
+        self.agreed >= Format::NINTH
+    }
+
+    /// The state as `rialto upgrade finish` would leave it.
+    #[must_use]
+    pub fn upgraded(&self) -> Self {
+        Self { agreed: Format::CURRENT, ..self.clone() }
+    }
+
     /// The format of the encoded state. For releases that recorded none, it follows from the
     /// features in use.
     pub fn stored_format(&self) -> Format {

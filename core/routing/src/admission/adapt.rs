@@ -22,7 +22,9 @@ use rialto_types::resource::route::HeaderMatch;
 use rialto_types::snapshot::TrafficEntry;
 use rialto_types::traffic::Histogram;
 
-use crate::authorize::{Call, caller_matches, matches_any_path, may_match_any_path};
+use crate::authorize::{
+    Call, caller_matches, matches_any_path, may_match_any_path, only_by_membership,
+};
 use crate::choose::CallError;
 use crate::limits;
 use crate::runtime::{AdaptiveLimit, GatewayView, OutstandingRequest, SampleWindow, Slowdown};
@@ -65,7 +67,10 @@ pub(crate) fn importance_percent(entry: &TrafficEntry, call: &Call<'_>) -> u32 {
     let matched = importance.value.iter().find(|rule| {
         caller_matches(&rule.from, caller)
             && match rule.class {
-                ImportanceClass::High => matches_any_path(&rule.paths, http.path),
+                ImportanceClass::High => {
+                    let is_borrowed = entry.covers_edges && only_by_membership(&rule.from, caller);
+                    !is_borrowed && matches_any_path(&rule.paths, http.path)
+                }
                 ImportanceClass::Low => may_match_any_path(&rule.paths, http.path),
             }
             && rule.headers.iter().all(has)

@@ -1,19 +1,47 @@
 //! Cluster capacity: limits the requests to a service that one cluster accepts. Excess requests are
 //! rejected at once, so that they can be retried in another cluster.
 //!
-//! The capacity is split equally between the cluster's gateways in the snapshot. Local callers have
-//! priority: they may use headroom that remote callers may not.
+//! The capacity is split equally between the cluster's gateways in the snapshot. Edges are not in
+//! the snapshot, so a pool (`quota`) lowers the shares while they use the service too. Local
+//! callers have priority: they may use headroom that remote callers may not.
 
+use std::num::NonZeroU32;
 use std::time::{Duration, Instant};
 
 use rialto_types::error::Code;
 use rialto_types::id::{ClusterName, ServiceName};
-use rialto_types::resource::policy::Capacity;
-use rialto_types::snapshot::{Snapshot, TrafficEntry};
+use rialto_types::quota::WHOLE;
+use rialto_types::resource::policy::{Capacity, LimitScope, Unit};
+use rialto_types::snapshot::{LimitEntry, Snapshot, TrafficEntry};
 
 use crate::choose::CallError;
 use crate::limits;
 use crate::runtime::{ConcurrencySlot, GatewayView, ServiceState};
+
+/// Stands for a capacity in its pool, which counts in fractions of the whole.
+pub(super) static POOLED: LimitEntry = LimitEntry {
+    amount: NonZeroU32::MIN,
+    unit: Unit::Requests,
+    per: Duration::from_secs(1),
+    burst: NonZeroU32::MIN,
+    scope: LimitScope::Cluster,
+    each: None,
+    from: Vec::new(),
+    paths: Vec::new(),
+    above: None,
+    guardrail: None,
+};
+
+/// Adds to the demand that the pool divides by: `amount` out of `whole`, for this long.
+pub(super) fn record_demand(
+    state: &ServiceState,
+    (amount, whole): (u32, NonZeroU32),
+    time: Duration,
+    now: Instant,
+) {
+    let demand_ns = (time.saturating_mul(amount) / whole.get()).as_nanos();
+    state.capacity_pool.bucket(&POOLED, 0, now).add_demand(demand_ns.try_into().unwrap_or(0));
+}
 
 /// Capacity that a request holds until this is dropped.
 #[derive(Debug, Default)]
@@ -37,7 +65,10 @@ pub(crate) fn acquire(
         let Some(capacity) = configured else { return Ok(None) };
         let gateways = snapshot.clusters.get(own).map_or(1, |entry| entry.gateways.len().max(1));
         let gateways = u32::try_from(gateways).unwrap_or(u32::MAX);
-        let share = CapacityShare { capacity, gateways, is_remote: own != from };
+        let pooled = state.capacity_pool.bucket(&POOLED, 0, now).share().map(NonZeroU32::get);
+        let lowered = pooled.filter(|part| *part < WHOLE / gateways);
+        let (parts, of) = lowered.map_or((1, gateways), |part| (part, WHOLE));
+        let share = CapacityShare { capacity, parts, of, is_remote: own != from };
         share.acquire(state, now).ok_or_else(|| capacity_error(entry, own, capacity))
     };
     let backend_slot = acquire_for(backend)?;
@@ -62,7 +93,9 @@ pub fn sustained_fractions(rate: u32, (local, remote): (f64, f64)) -> (f64, f64)
 /// One gateway's share of a capacity, as it applies to one caller.
 struct CapacityShare<'a> {
     capacity: &'a Capacity,
-    gateways: u32,
+    /// The share is `parts` out of `of`.
+    parts: u32,
+    of: u32,
     /// Whether the caller is in another cluster.
     is_remote: bool,
 }
@@ -73,13 +106,14 @@ impl CapacityShare<'_> {
         let slot = match self.capacity.requests_in_flight {
             None => None,
             Some(all) => {
-                let max = (all.get() / self.gateways).max(1);
+                let max = self.part_of(all.get(), |a, b| a / b).max(1);
                 let headroom = if self.is_remote { max / 10 } else { 0 };
                 Some(state.capacity_in_flight.acquire(max - headroom, None)?)
             }
         };
         if let Some(rate) = self.capacity.requests_per_second {
-            let interval = Duration::from_secs(1) * self.gateways / rate.get();
+            record_demand(state, (1, rate), Duration::from_secs(1), now);
+            let interval = Duration::from_secs(1) * self.of / self.parts / rate.get();
             let ahead = interval * (self.burst(rate.get()) - 1);
             if !state.capacity_rate.try_acquire(interval, ahead, now) {
                 return None;
@@ -88,9 +122,15 @@ impl CapacityShare<'_> {
         Some(slot)
     }
 
+    fn part_of(&self, whole: u32, divide: fn(u64, u64) -> u64) -> u32 {
+        let part = divide(u64::from(whole) * u64::from(self.parts), self.of.into());
+        u32::try_from(part).unwrap_or(whole)
+    }
+
     /// The burst size. It is small, because a burst queues at the endpoints.
     fn burst(&self, rate: u32) -> u32 {
-        let remote = (rate / 10).max(limits::CAPACITY_BURST_MIN.min(rate)).div_ceil(self.gateways);
+        let remote = (rate / 10).max(limits::CAPACITY_BURST_MIN.min(rate));
+        let remote = self.part_of(remote, u64::div_ceil);
         if self.is_remote { remote } else { 2 * remote }
     }
 }

@@ -22,7 +22,9 @@ use rialto_types::snapshot::{LimitEntry, LimitKey, Snapshot, TrafficEntry};
 use rialto_types::usage::EndpointUsage;
 
 use crate::admission::quota;
-use crate::authorize::{Call, CallerInfo, caller_matches, may_match_any_path, namespace_of};
+use crate::authorize::{
+    Call, CallerInfo, caller_matches, may_match_any_path, namespace_of, only_by_membership,
+};
 use crate::choose::CallError;
 use crate::limits;
 use crate::runtime::{GatewayView, RateLimiter, TokenBucket};
@@ -222,18 +224,23 @@ pub fn services_without_usage<'a>(
 /// The key of the caller's bucket. All gateways compute the same key, so that the control plane can
 /// sum a caller's demand.
 pub fn bucket_key(limit: &LimitEntry, Call { caller, headers, .. }: &Call<'_>) -> u64 {
-    let Some(each) = &limit.each else { return 0 };
+    // Outside clients do not spend the limit of their Gateway's workspace or cluster.
+    let for_others = || only_by_membership(&limit.from, caller);
+    let Some(each) = &limit.each else { return for_others().into() };
     let mut hasher = DefaultHasher::new();
     match each {
         // Unauthenticated callers in one cluster share a bucket.
         LimitKey::Identity => (&caller.identity, &caller.cluster).hash(&mut hasher),
+        LimitKey::Cluster | LimitKey::Workspace(_) if caller.is_edge() => {
+            caller.identity.hash(&mut hasher);
+        }
         LimitKey::Cluster => caller.cluster.hash(&mut hasher),
         LimitKey::Workspace(owners) => {
             let namespace = caller.identity.as_ref().and_then(namespace_of);
             namespace.and_then(|namespace| owners.get(namespace)).hash(&mut hasher);
         }
         LimitKey::Header(name) => headers.and_then(|it| it.value(name)).hash(&mut hasher),
-        LimitKey::Endpoint => return 0,
+        LimitKey::Endpoint => return for_others().into(),
     }
     hasher.finish()
 }

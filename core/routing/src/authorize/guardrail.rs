@@ -4,7 +4,7 @@ use std::fmt;
 
 use rialto_types::id::{ResourceName, ServiceName};
 use rialto_types::resource::policy::AccessAction;
-use rialto_types::snapshot::{AccessEntry, IsolationEntry};
+use rialto_types::snapshot::{AccessEntry, ExposureEntry, IsolationEntry};
 
 use super::{AuthzDecision, AuthzReason, CallerInfo, namespace_of};
 
@@ -13,6 +13,8 @@ use super::{AuthzDecision, AuthzReason, CallerInfo, namespace_of};
 pub enum GuardrailDenial<'a> {
     /// The caller is not in the service's tenant, or has no identity.
     Isolation(&'a ResourceName),
+    /// The caller is an outside client of a Gateway that may not expose the service.
+    Exposure(&'a ResourceName),
     /// No ALLOW policy selects the service.
     ByDefault(&'a ResourceName),
 }
@@ -22,6 +24,9 @@ impl fmt::Display for GuardrailDenial<'_> {
         match self {
             Self::Isolation(name) => {
                 write!(f, "Guardrail `{name}`, which admits no callers from outside its tenant")
+            }
+            Self::Exposure(name) => {
+                write!(f, "Guardrail `{name}`, whose `gateways` do not list this Gateway")
             }
             Self::ByDefault(name) => {
                 write!(f, "Guardrail `{name}` until an AccessPolicy allows the caller")
@@ -40,8 +45,17 @@ pub(super) fn denial<'a>(
         let namespace = caller.identity.as_ref().and_then(namespace_of);
         namespace.is_some_and(|name| isolation.namespaces.iter().any(|it| it.matches(name)))
     };
-    let (reason, denial) = match entry.guardrails.isolation.iter().find(|it| !admits(it)) {
-        Some(isolation) => (AuthzReason::Denied, GuardrailDenial::Isolation(&isolation.guardrail)),
+    let hides = |exposure: &&ExposureEntry| {
+        let path = caller.identity.as_ref().and_then(|it| it.path().strip_prefix("ns/"));
+        let gateway = path.and_then(|path| path.split_once("/gateway/"));
+        caller.is_edge() && !gateway.is_some_and(|it| exposure.admits(it.0, it.1))
+    };
+    let isolated = entry.guardrails.isolation.iter().find(|it| !admits(it));
+    let isolated = isolated.map(|it| GuardrailDenial::Isolation(&it.guardrail));
+    let hidden = entry.guardrails.exposure.iter().find(hides);
+    let hidden = hidden.map(|it| GuardrailDenial::Exposure(&it.guardrail));
+    let (reason, denial) = match isolated.or(hidden) {
+        Some(denial) => (AuthzReason::Denied, denial),
         None => {
             let guardrail = entry.guardrails.deny_by_default.as_ref()?;
             if entry.policies.iter().any(|policy| policy.action == AccessAction::Allow) {

@@ -14,8 +14,8 @@ use rialto_types::snapshot::{Access, AccessEntry, ServiceEntry, Snapshot, UdpSer
 
 use crate::rules::default_failover;
 
-/// The snapshot with the edge's local Services added. If a Service is also exported, its access
-/// policies apply under both names: naming the Service in a route must not bypass them.
+/// The snapshot with the edge's local Services added. A service's access policies and limits apply
+/// under both names: naming the Service in a route must not bypass them.
 pub fn snapshot_view(snapshot: &Snapshot, edge: &EdgeTable, cluster: &ClusterName) -> Snapshot {
     let mut view = snapshot.clone();
     for (service, ports) in &edge.services {
@@ -27,6 +27,12 @@ pub fn snapshot_view(snapshot: &Snapshot, edge: &EdgeTable, cluster: &ClusterNam
                 Access::Unreadable => Access::Unreadable,
             };
             view.access.insert(local.clone(), access);
+        } else if awaits_policies(snapshot, service) {
+            let closed = AccessEntry::closed(local.clone(), "not-yet-known-to-the-control-plane");
+            view.access.insert(local.clone(), Access::Policies(closed));
+        }
+        if let Some(entry) = snapshot.traffic.get(service).filter(|entry| entry.covers_edges) {
+            view.traffic.insert(local.clone(), entry.for_admission());
         }
         if let Some(entry) = snapshot.access_audit.get(service) {
             view.access_audit.insert(local.clone(), renamed(entry));
@@ -34,6 +40,14 @@ pub fn snapshot_view(snapshot: &Snapshot, edge: &EdgeTable, cluster: &ClusterNam
         view.services.insert(local.clone(), service_entry(local, ports, cluster));
     }
     view
+}
+
+/// Whether a service lacks an access entry only because the snapshot is older than the service.
+fn awaits_policies(snapshot: &Snapshot, ServiceName { namespace, .. }: &ServiceName) -> bool {
+    let known = snapshot.names.as_ref().and_then(|names| names.namespaces.as_ref());
+    let mut guarded = snapshot.owners.iter().flat_map(|owners| &owners.guarded);
+    known.is_some_and(|known| !known.contains(namespace))
+        || guarded.any(|pattern| pattern.matches(namespace.as_str()))
 }
 
 /// The local table with the endpoints of the edge's local Services under their local names.

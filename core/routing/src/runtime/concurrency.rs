@@ -19,6 +19,10 @@ pub struct ConcurrencySlot {
 }
 
 impl ConcurrencyLimit {
+    pub(crate) fn in_flight(&self) -> u32 {
+        self.0.load(SeqCst)
+    }
+
     /// Takes a slot, unless `max` are taken.
     pub fn acquire(&self, max: u32, queue: Option<&WaitQueue>) -> Option<ConcurrencySlot> {
         self.0.fetch_update(SeqCst, SeqCst, |taken| (taken < max).then(|| taken + 1)).ok()?;

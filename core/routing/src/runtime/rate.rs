@@ -143,7 +143,8 @@ impl RateLimiter {
 
     pub(crate) fn bucket(&self, limit: &LimitEntry, key: u64, now: Instant) -> TokenBucket<'_> {
         let is_common = matches!(limit.each, None | Some(LimitKey::Endpoint));
-        let count = if is_common { 1 } else { limits::RATE_BUCKETS_MAX };
+        // The second bucket is for outside clients.
+        let count = if is_common { 2 } else { limits::RATE_BUCKETS_MAX };
         let buckets = self.buckets.get_or_init(|| Buckets {
             began: now,
             cells: (0..count).map(|_| BucketCell::default()).collect(),

@@ -3,11 +3,11 @@
 use std::num::NonZeroU32;
 
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
-use super::{RateLimit, add_sources, sources};
+use super::{RateLimit, add_sources, names_everybody, sources};
 use crate::format::Format;
-use crate::id::ResourceName;
+use crate::id::{GatewayName, ResourceName};
 use crate::limits;
 use crate::rbac::Scope;
 use crate::resource::spec::{Reference, References, ResourceSpec};
@@ -23,6 +23,14 @@ pub struct GuardrailSpec {
     /// A service without an ALLOW policy denies every caller, instead of being open.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub deny_by_default: bool,
+    /// An ALLOW rule without `from` matches nobody, instead of everybody.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub require_callers: bool,
+    /// The only Gateways, as `NAMESPACE/NAME`, whose clients may call a service. An empty list
+    /// allows none.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "never_null")]
+    #[schemars(with = "Vec<GatewayName>")]
+    pub gateways: Option<Vec<GatewayName>>,
     /// Denies callers outside a service's tenant, whatever its ALLOW policies say.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub isolation: Option<TenantIsolation>,
@@ -34,6 +42,11 @@ pub struct GuardrailSpec {
     pub limits: Vec<RateLimit>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub description: Option<String>,
+}
+
+/// `gateways:` with its last entry removed must not read as a Guardrail without the field.
+fn never_null<'de, D: Deserializer<'de>>(from: D) -> Result<Option<Vec<GatewayName>>, D::Error> {
+    Vec::deserialize(from).map(Some)
 }
 
 /// Isolation between tenants. It does not apply to services that belong to no tenant.
@@ -65,20 +78,27 @@ impl ResourceSpec for GuardrailSpec {
                           them; use `federation`, `tenant:NAME` or `workspace:NAME`";
             return invalid("spec.scope", reason);
         }
-        if !deny_by_default && isolation.is_none() && breaker.is_none() && rates.is_empty() {
-            let reason = "does nothing; set `denyByDefault`, `isolation`, `breaker` or `limits`";
+        let denies = *deny_by_default || self.require_callers || self.gateways.is_some();
+        if !denies && isolation.is_none() && breaker.is_none() && rates.is_empty() {
+            let reason = "does nothing; set `denyByDefault`, `requireCallers`, `gateways`, \
+                          `isolation`, `breaker` or `limits`";
             return invalid("spec", reason);
         }
         if *breaker == Some(BreakerLimits::default()) {
             return invalid("spec.breaker", "sets no limit; set `maxRequests` or `maxConnections`");
         }
+        let gateways = self.gateways.as_ref().map_or(0, Vec::len);
+        check_count("spec.gateways", gateways, 0, limits::POLICY_RULES_MAX)?;
         let exceptions = isolation.as_ref().map_or(0, |it| it.except_workspaces.len());
         check_count("spec.isolation.exceptWorkspaces", exceptions, 0, limits::POLICY_RULES_MAX)?;
         check_list("spec.limits", rates, limits::RATE_LIMITS_MAX, RateLimit::check)
     }
 
     fn format(&self) -> Format {
-        Format::EIGHTH
+        let is_ninth = self.require_callers
+            || self.gateways.is_some()
+            || self.limits.iter().any(|limit| names_everybody(&limit.from));
+        if is_ninth { Format::NINTH } else { Format::EIGHTH }
     }
 
     fn references(&self, found: &mut References<'_>) {

@@ -110,6 +110,9 @@ impl ResourceSpec for TrafficPolicySpec {
             balancing,
             capacity,
         } = self;
+        if self.sources().iter().any(|(_, source)| source.everybody) {
+            return Format::NINTH;
+        }
         if retry_budget.is_some()
             || ejection.is_some_and(|ejection| ejection.uses_sampling())
             || faults.iter().any(|fault| fault.loss)

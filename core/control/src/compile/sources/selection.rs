@@ -31,6 +31,19 @@ impl Compilation {
             }
     }
 
+    /// Whether the cluster's edges need the policies of a service that its snapshot does not have.
+    /// An AccessPolicy is sent ahead, so that a new Service is never served without it.
+    pub(super) fn edges_need(&self, cluster: &ClusterView<'_>, service: &ServiceName) -> bool {
+        let has_policy = || match self.access.get(service).map(|it| &*it.entry) {
+            Some(SnapshotEntry::Access(entry)) => !entry.policies.is_empty(),
+            Some(_) | None => false,
+        };
+        self.state.covers_edges()
+            && cluster.has_namespace(&service.namespace)
+            && (self.state.is_held_by(service, cluster.name)
+                || (!self.services.contains_key(service) && has_policy()))
+    }
+
     /// The exported services in the cluster's snapshot.
     pub(super) fn selected(&self, cluster: &ClusterView<'_>) -> BTreeSet<ServiceName> {
         let mut selected = match cluster.spec.imports.mode {

@@ -2,6 +2,7 @@
 //! receives.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -12,7 +13,8 @@ use rialto_types::snapshot::{LimitEntry, Snapshot};
 
 use super::pool::PooledLimit;
 use super::{enforcing_clusters, equal_share, is_leased};
-use crate::runtime::{RateLimiter, Runtime};
+use crate::admission::capacity;
+use crate::runtime::{RateLimiter, Runtime, ServiceState};
 
 /// One gateway's shares of all distributed rate limits.
 #[derive(Debug)]
@@ -21,6 +23,8 @@ pub struct QuotaClient {
     last_round: QuotaRound,
     leased: BTreeMap<Quota, LeasedLimit>,
     pooled: BTreeMap<Quota, PooledLimit>,
+    /// The services with a capacity of requests in flight, whose demand each tick samples.
+    sampled: Vec<(ServiceState, NonZeroU32)>,
 }
 
 #[derive(Debug)]
@@ -41,6 +45,7 @@ impl QuotaClient {
             last_round: QuotaRound::default(),
             leased: BTreeMap::new(),
             pooled: BTreeMap::new(),
+            sampled: Vec::new(),
         }
     }
 
@@ -66,9 +71,11 @@ impl QuotaClient {
         let mut before = std::mem::take(&mut self.leased);
         let mut pooled_before = std::mem::take(&mut self.pooled);
         let mut limits = Vec::new();
+        self.sampled.clear();
         for (service, entry) in snapshot.traffic.iter() {
             let Some(state) = runtime.service(service) else { continue };
-            if entry.rate_limits().is_empty() {
+            let capacity = entry.capacity.as_ref().and_then(|all| all.value.get(own));
+            if service.is_local() || (entry.rate_limits().is_empty() && capacity.is_none()) {
                 continue;
             }
             let clusters = enforcing_clusters(snapshot, service);
@@ -76,13 +83,21 @@ impl QuotaClient {
                 snapshot.clusters.get(name).map_or(0, |cluster| cluster.gateways.len())
             };
             let everywhere: usize = clusters.iter().map(|name| gateways(name)).sum();
-            let serves = clusters.contains(own);
+            let serves = clusters.contains(own)
+                || (entry.covers_edges && snapshot.services.contains_key(&service.to_local()));
+            if let Some(capacity) = capacity.filter(|_| serves && entry.covers_edges) {
+                let quota = Quota { service: service.clone(), place: Quota::CAPACITY };
+                let sharers = u32::try_from(gateways(own)).unwrap_or(u32::MAX).max(1);
+                limits.push((quota, &capacity::POOLED, &state.capacity_pool, sharers));
+                self.sampled.extend(capacity.requests_in_flight.map(|max| (state.clone(), max)));
+            }
             for (place, (limit, limiter)) in
                 (0..).zip(entry.rate_limits().iter().zip(&state.limiters))
             {
                 let sharers = if limit.scope.is_cluster() { gateways(own) } else { everywhere };
                 let sharers = u32::try_from(sharers).unwrap_or(u32::MAX).max(1);
-                if serves && (sharers > 1 || is_leased(limit)) {
+                // Only the leader knows whether an edge shares the limit.
+                if serves && (sharers > 1 || entry.covers_edges || is_leased(limit)) {
                     let quota = Quota { service: service.clone(), place };
                     limits.push((quota, limit, limiter, sharers));
                 } else if limiter.share().is_some() {
@@ -137,6 +152,10 @@ impl QuotaClient {
     pub fn tick(&mut self, now: Instant) -> Demands {
         let elapsed = now.saturating_duration_since(self.last_tick);
         self.last_tick = now;
+        for (state, max) in &self.sampled {
+            let used = (state.capacity_in_flight.in_flight(), *max);
+            capacity::record_demand(state, used, elapsed, now);
+        }
         let demands = self.leased.iter_mut().map(|(quota, lease)| {
             lease.update_demand(elapsed);
             lease.expire_lease(now);

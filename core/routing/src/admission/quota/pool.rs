@@ -174,8 +174,9 @@ impl Pools {
             let is_new = now.saturating_duration_since(since) < limits::QUOTA_REPORT_TIMEOUT;
             let reporting = u32::try_from(demands.len()).unwrap_or(u32::MAX);
             let missing = if is_new { 0 } else { sharers.saturating_sub(reporting) };
-            let equal = equal_share(sharers);
-            let divided = divide_pool(&demands, WHOLE.saturating_sub(missing * equal), equal);
+            let free = WHOLE.saturating_sub(missing * equal_share(sharers));
+            // Edges report too, although no snapshot counts them.
+            let divided = divide_pool(&demands, free, equal_share(sharers.max(reporting)));
             for ((gateway, _), share) in members.iter().zip(divided) {
                 shares.entry(*gateway).or_default().push(share);
             }
