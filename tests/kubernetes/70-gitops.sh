@@ -123,6 +123,10 @@ spec:
 X
 until_has "Invalid" in_store "$EAST" get rap/no-callers
 expect "403" fetch "$EAST" guest
+edit_policy "$EAST" rap/no-callers '{"rules": [{"from": [{"clusters": ["west"]}]}]}' >/dev/null
+expect "lost its last caller" edit_policy "$EAST" rap/no-callers '{"rules": [{}]}'
+edit_policy "$EAST" rap/no-callers '{"rules": [{"from": [{"everybody": true}]}]}' >/dev/null
+until_has "version 1" fetch "$EAST" guest
 in_store "$EAST" delete rap/no-callers >/dev/null
 until_has "version 1" fetch "$EAST" buyer
 step "a list without a value opens no service"

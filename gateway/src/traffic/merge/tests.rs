@@ -68,3 +68,11 @@ fn entries_over_the_report_limit_are_aggregated_as_other() {
     assert_eq!(merged.other.requests, (limits::TRAFFIC_ENTRIES_MAX - 3) as u64);
     TrafficReport::parse(&merged.to_json()).expect("the bridge takes it");
 }
+
+#[test]
+fn calls_to_a_local_service_count_under_its_own_name() {
+    let mut local = entry("reviews", 1);
+    local.key.service = local.key.service.to_local();
+    let report = TrafficReport { entries: vec![local, entry("reviews", 2)], ..Default::default() };
+    assert_eq!(merge(vec![report]).entries, [entry("reviews", 3)]);
+}

@@ -17,6 +17,8 @@ use super::*;
 use crate::compile::{Compilation, compile};
 use crate::testing::session::StateFixture;
 
+mod edges;
+
 const NAMESPACES: [&str; 5] = ["shop", "shop-eu", "shop-new", "bank", "other"];
 const SERVICES: [&str; 3] = ["shop-eu/a", "bank/a", "other/a"];
 
@@ -38,6 +40,8 @@ const COMMANDS: &[&str] = &[
     r#"put Guardrail b {"scope": "workspace:shop", "denyByDefault": true}"#,
     r#"put Guardrail b {"scope": "tenant:finance", "breaker": {"maxRequests": 5}}"#,
     r#"put Guardrail c {"scope": "federation", "limits": [{"requests": 9, "each": "Workspace"}]}"#,
+    r#"put Guardrail c {"scope": "tenant:finance", "requireCallers": true}"#,
+    "report east 1.NEXT service shop-eu/a http:80 service bank/a http:80",
     "delete Guardrail a",
     "delete Guardrail b",
     "delete Guardrail c",

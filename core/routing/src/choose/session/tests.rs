@@ -232,3 +232,22 @@ fn a_response_that_names_no_endpoint_keeps_the_pin() {
     session.pinned_to(&served, 80).write_token(&mut response);
     assert_eq!(response, HeaderModifier::default());
 }
+
+#[test]
+fn a_rollback_releases_only_the_sessions_that_its_target_had() {
+    for (cluster, until_s, is_released) in
+        [(None, 7, true), (Some("east"), 7, true), (Some("west"), 7, false), (None, 6, false)]
+    {
+        let mut world = shop();
+        let mut browsers = Browser::many();
+        get_all(&mut browsers, &world, "/");
+        let (service, cluster) = (parse("shop/v1"), cluster.map(parse));
+        let target = rialto_types::snapshot::RolledBack { service, cluster, until: at(until_s) };
+        edit_rules(&mut world, |it| {
+            it[1].backends = vec![backend("shop/v2", 1), backend("shop/v1", 0)];
+            it[1].rolled_back = Some(Box::new(target));
+        });
+        let served = get_all(&mut browsers, &world, "/");
+        assert!(served.iter().all(|it| (it == "10.1.2.1") == is_released), "{served:?}");
+    }
+}
