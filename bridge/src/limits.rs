@@ -68,6 +68,11 @@ pub(crate) const AUDIT_ENTRY_WAIT: Duration = Duration::from_secs(1);
 pub(crate) const OIDC_REFRESH_INTERVAL: Duration = Duration::from_secs(30);
 /// Each refresh costs two Raft writes and a request to the provider.
 pub(crate) const OIDC_REFRESH_INTERVAL_MIN: Duration = Duration::from_secs(1);
+/// How long after its last confirmation a session works while the provider responds to its refresh
+/// with an error that may be a refusal. Under a minute, and one failed refresh is tolerated.
+pub(crate) const OIDC_UNCONFIRMED_MAX: Duration = Duration::from_secs(45);
+/// The same while the provider is down: the usual lifetime of an ID token.
+pub(crate) const OIDC_OUTAGE_MAX: Duration = Duration::from_secs(3600);
 /// How long requests wait for a refresh before they use the stored groups; a user is waiting.
 pub(crate) const OIDC_REFRESH_WAIT: Duration = Duration::from_secs(5);
 /// The time for one request to the provider, kept short because a user is waiting.
@@ -254,6 +259,9 @@ pub(crate) const QUORUM_WAIT: Duration = Duration::from_secs(15);
 /// After a restore, gateways keep their configuration until all agents have reported, or at most
 /// this long.
 pub(crate) const RESTORE_HOLD_MAX: Duration = Duration::from_secs(60);
+/// For this long after a restore, gateways keep the services that a missing agent may still report.
+/// It leaves a week for handing out join tokens.
+pub(crate) const RESTORE_KEEP_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
 /// How often lost nodes are told to stop; shorter than the time they need to elect a leader.
 pub(crate) const DISMISSAL_INTERVAL: Duration = Duration::from_millis(500);
 /// How often the federation is checked for metrics and the web UI. Checks take at most `1 /
