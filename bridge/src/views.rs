@@ -20,7 +20,8 @@ use rialto_control::state::State;
 use rialto_control::traffic::MetricsWindow;
 use rialto_insight::check::check_workloads;
 use rialto_insight::view::{
-    Catalog, ClusterPageQuery, FederationView, LevelHistory, ViewLiveness, ViewMetrics, changes,
+    CallerHistory, Catalog, ClusterPageQuery, FederationView, LevelHistory, ViewLiveness,
+    ViewMetrics, add_checks, changes,
 };
 use rialto_insight::visibility::Visibility;
 use rialto_rest::diff;
@@ -54,6 +55,7 @@ pub(crate) struct Views {
     scoped: ScopedFrames,
     catalog: Mutex<Arc<Catalog>>,
     level_history: Mutex<LevelHistory>,
+    caller_history: Mutex<CallerHistory>,
 }
 
 /// The federation at one moment, and the views rendered from it.
@@ -130,6 +132,7 @@ impl Views {
             scoped: ScopedFrames::default(),
             catalog: Mutex::default(),
             level_history: Mutex::default(),
+            caller_history: Mutex::default(),
         }
     }
 
@@ -185,7 +188,8 @@ impl Views {
         Ok(match query {
             ViewQuery::Overview(query) => {
                 let mut overview = picture.overview(state, &lock(&self.level_history), query)?;
-                overview.checks = self.problems_for(visibility, picture, state);
+                let problems = self.problems_for(visibility, picture, state);
+                add_checks(&mut overview, problems, limits::CHECKS_SHOWN_MAX);
                 if !visibility.reads_all(Kind::Service) {
                     // The level history has the overall level of the whole federation only.
                     (overview.since, overview.since_ms) = (None, None);
@@ -240,7 +244,7 @@ impl Views {
             return self.problems.borrow().clone();
         }
         let report = CheckReport { items: check_workloads(state, picture, now()) };
-        report.problems().take(limits::CHECKS_SHOWN_MAX).cloned().collect()
+        report.problems().cloned().collect()
     }
 
     /// Returns the cached frame, or builds a new one: soon after a change, otherwise once a second.
@@ -298,7 +302,9 @@ impl Views {
             members,
         };
         let catalog = self.catalog(state);
-        let stats = ViewMetrics::new(Arc::new(window), &catalog);
+        let refused = lock(&self.caller_history).observe(&window, &catalog, now());
+        let mut stats = ViewMetrics::new(Arc::new(window), &catalog);
+        stats.refused = refused;
         let picture = FederationView::new(catalog, liveness, stats, now());
         lock(&self.level_history).observe(&picture);
         picture

@@ -33,7 +33,7 @@ use rialto_types::resource::cluster::{JoinTokenIssued, JoinTokenRequest};
 use rialto_types::resource::rollout::{RolloutControl, RolloutRequest, Rollouts};
 use rialto_types::resource::statement::Handover;
 use rialto_types::traffic::{self, TrafficSummary};
-use rialto_types::view::services::ServicesView;
+use rialto_types::view::services::{ServiceRow, ServicesView};
 use rialto_wire::http_client::with_query;
 use rialto_wire::identity::TrustBundle;
 use serde::Serialize;
@@ -341,11 +341,25 @@ impl RestClient {
         self.read("/api/v1/traffic", &query).await
     }
 
-    /// One page of the services whose name contains `search`, those with most errors first.
-    pub async fn services_by_errors(&self, search: &str) -> ClientResult<ServicesView> {
-        let limit = limits::REST_PAGE_MAX.to_string();
-        let query = [("search", search.into()), ("sort", "errors".into()), ("limit", limit)];
-        self.read("/api/v1/views/services", &query).await
+    /// The health of all services that match the search.
+    pub async fn service_rows(&self, search: &str) -> ClientResult<Vec<ServiceRow>> {
+        let (mut rows, mut next) = (Vec::new(), None);
+        loop {
+            let limit = limits::REST_PAGE_MAX.to_string();
+            let mut query = vec![("search", search.into()), ("limit", limit)];
+            query.extend(next.map(|token| ("continue", token)));
+            let page: ServicesView = self.read("/api/v1/views/services", &query).await?;
+            next = page.continue_token.filter(|_| !page.items.is_empty());
+            rows.extend(page.items);
+            if next.is_none() || rows.len() >= page.matched as usize {
+                return Ok(rows);
+            }
+        }
+    }
+
+    /// The fields of the web UI's overview that `T` has.
+    pub async fn overview<T: DeserializeOwned>(&self) -> ClientResult<T> {
+        self.read("/api/v1/views/overview", &[]).await
     }
 
     /// A one-use code to sign a browser in with.

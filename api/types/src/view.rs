@@ -30,7 +30,7 @@ pub enum Level {
     Degraded,
     /// Not serving.
     Failing,
-    /// A service that no cluster exports.
+    /// A service that no cluster exports, and whose calls do not fail.
     Idle,
     /// No component that could report on it is connected.
     Unknown,
@@ -96,7 +96,7 @@ impl LevelCounts {
 )]
 #[serde(rename_all = "camelCase")]
 pub struct Ref {
-    /// A kind of resource, or `Agent`, `Gateway`, `DnsProxy`, `Member`, `Link`.
+    /// A kind of resource, or `Agent`, `Gateway`, `DnsProxy`, `Member`, `Link`, `Check`.
     pub kind: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub namespace: Option<Namespace>,

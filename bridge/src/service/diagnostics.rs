@@ -9,6 +9,7 @@ use rialto_control::compile::compile;
 use rialto_control::rbac::Permissions;
 use rialto_control::state::State;
 use rialto_control::status;
+use rialto_insight::causes::group_checks;
 use rialto_insight::check::{CaStatus, CheckInput, InternalStatus, StoredObjects};
 use rialto_insight::origins::add_origins;
 use rialto_insight::visibility::Visibility;
@@ -184,7 +185,12 @@ impl DiagnosticsService {
             let began = Instant::now();
             let checks =
                 self.run_checks(&UserInfo::admin(), Priority::Low).await.unwrap_or_default();
-            let problems = checks.problems().take(limits::CHECKS_SHOWN_MAX).cloned().collect();
+            let mut problems: Vec<_> = checks.problems().cloned().collect();
+            // Each subject keeps its own series while there is room.
+            if problems.len() > limits::CHECKS_SHOWN_MAX {
+                problems = group_checks(problems);
+                problems.truncate(limits::CHECKS_SHOWN_MAX);
+            }
             self.problems.send_replace(problems);
             // Time spent waiting for an unreachable node does not count as work.
             let work = began.elapsed().min(limits::MEMBER_RPC_TIMEOUT);

@@ -75,7 +75,11 @@ impl ResourceApi for ResourceService {
         let past = objects_at(&state, key.kind, at).await?;
         let permissions = Permissions::of(&state, user);
         let found = past.resource(&key).filter(|it| permissions.may_read_version(&state, it));
-        found.map(|resource| resource.to_document(None)).ok_or_else(|| {
+        let mut found = found.map(|resource| resource.to_document(None));
+        if let Some(document) = &mut found {
+            self.node.visibility(user).redact(document);
+        }
+        found.ok_or_else(|| {
             let hint = format!("`rialto get {} --at {at}` lists what existed", key.kind.plural());
             let problem = Problem::new(Code::NotFound, format!("{key} did not exist at {at}"));
             problem.with_subject(&key).with_hint(hint)
@@ -126,6 +130,9 @@ impl ResourceApi for ResourceService {
                 builder.add_status(document);
             }
             warnings = builder.warnings;
+        } else if page.at.is_some() {
+            let visibility = self.node.visibility(user);
+            items.iter_mut().for_each(|document| visibility.redact(document));
         }
         let last = last.filter(|_| remaining > 0);
         let continue_token = last.map(|key| encode_continue(revision, &key));

@@ -3,6 +3,7 @@
 use rialto_control::liveness::LivenessReport;
 use rialto_control::state::State;
 use rialto_control::status;
+use rialto_insight::visibility::Visibility;
 use rialto_types::id::{ClusterName, ResourceName};
 use rialto_types::object::{Category, Document, Kind};
 use rialto_types::rbac::UserInfo;
@@ -26,6 +27,7 @@ pub(super) fn has_live_status(kind: Kind) -> bool {
 
 /// Combines the stored state with liveness reports, both as one user sees them.
 pub(super) struct StatusBuilder {
+    visibility: Visibility,
     state: State,
     liveness: LivenessReport,
     /// Why live components may be missing.
@@ -36,14 +38,20 @@ impl StatusBuilder {
     pub(super) async fn gather(node: &Node, user: &UserInfo) -> Self {
         let LivenessReports { merged, warnings, .. } = node.gather_liveness().await;
         let visibility = node.visibility(user);
-        Self { state: visibility.state(), liveness: visibility.liveness(merged), warnings }
+        Self {
+            state: visibility.state(),
+            liveness: visibility.liveness(merged),
+            visibility,
+            warnings,
+        }
     }
 
-    /// Adds liveness data to a document's status.
+    /// Adds liveness data to a document's status, and removes what the user may not read.
     pub(super) fn add_status(&self, document: &mut Document) {
         let Ok(kind) = document.kind.parse::<Kind>() else { return };
         match kind.category() {
             Category::Cluster => {
+                self.visibility.redact(document);
                 let status = self.cluster_status(&document.metadata.name);
                 document.status = status.and_then(|status| serde_json::to_value(status).ok());
             }

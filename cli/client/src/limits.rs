@@ -65,3 +65,5 @@ pub(crate) const SUPPORT_FILE_BYTES_MAX: usize = 8 * 1024 * 1024;
 pub(crate) const SUPPORT_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// History entries in the bundle: those of the last few days.
 pub(crate) const SUPPORT_HISTORY_MAX: usize = 200;
+/// Unhealthy services that `top` explains below its table; `check` has all.
+pub(crate) const TOP_WARNINGS_MAX: usize = 10;

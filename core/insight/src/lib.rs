@@ -10,6 +10,7 @@
 //! ```
 
 pub mod access_review;
+pub mod causes;
 pub mod check;
 pub(crate) mod connectivity;
 mod limits;

@@ -90,3 +90,13 @@ pub(crate) const PLAN_DEVIATION_CALLS_MIN: u64 = 100;
 pub(crate) const CA_EXPIRY_WARNING: Duration = Duration::from_secs(30 * 24 * 3600);
 /// Clusters, or pairs of them, that one line of `rialto check` names.
 pub(crate) const CHECK_NAMES_MAX: usize = 4;
+/// Problems with one cause that are listed one by one. More become one line.
+pub(crate) const UNGROUPED_PROBLEMS_MAX: usize = 8;
+
+/// How long a caller counts as served after its last served call, so that a daily job does too.
+pub(crate) const CALLER_MEMORY: Duration = Duration::from_secs(25 * 3600);
+/// Served callers that a node remembers, at about 200 bytes each, and those of one service.
+pub(crate) const CALLERS_MAX: usize = 100_000;
+pub(crate) const CALLERS_PER_SERVICE_MAX: usize = 1_024;
+/// Refusals in a row after which a served caller needs attention. One or two may be wrong requests.
+pub(crate) const CALLER_REFUSALS_MIN: u64 = 3;

@@ -1,4 +1,4 @@
-//! The view models of the web UI: health levels, summaries, rankings and groups.
+//! Health levels, which the command line and the checks share, and the view models of the web UI.
 //!
 //! ```text
 //!  State ────────── Catalog ──┐
@@ -13,6 +13,7 @@
 
 mod access;
 mod attention;
+mod caller_history;
 mod calls;
 mod card;
 mod catalog;
@@ -41,6 +42,7 @@ use rialto_types::traffic::ReportingGap;
 pub(crate) use access::{
     ISOLATED, NEEDS_TOKEN, describe_operation, describe_source, describe_token,
 };
+pub use caller_history::{CallerHistory, RefusedCallers};
 pub use catalog::Catalog;
 pub use changes::changes;
 pub(crate) use changes::subjects as changed_subjects;
@@ -48,6 +50,7 @@ pub use cluster::ClusterPageQuery;
 pub use federation::FederationView;
 pub use findings::clock_skew;
 pub use level_history::LevelHistory;
+pub use overview::add_checks;
 pub use stats::ViewMetrics;
 
 /// The merged liveness data of all control plane nodes, with ages.

@@ -19,9 +19,10 @@ use rialto_control::rbac::{Grant, Permissions};
 use rialto_control::state::catalog::naming::named_service;
 use rialto_control::state::{Reference, State, StateFilter};
 use rialto_control::traffic::MetricsWindow;
-use rialto_types::id::{ClusterName, Namespace, Revision};
-use rialto_types::object::{Key, Kind, Permission, Resource, RoleKind};
+use rialto_types::id::{ClusterName, Namespace, Revision, ServiceName};
+use rialto_types::object::{Document, Key, Kind, Permission, Resource, RoleKind};
 use rialto_types::rbac::{Location, Scope, UserInfo, Verb};
+use serde_json::Value;
 
 /// What one user may read of one state.
 #[derive(Debug, Clone)]
@@ -93,6 +94,30 @@ impl Visibility {
 
     pub fn sees_services_in(&self, namespace: &Namespace) -> bool {
         self.namespaces.as_ref().is_none_or(|visible| visible.contains(namespace))
+    }
+
+    /// Unlike `sees_services_in`, also for a namespace that has no service, such as a Gateway's.
+    fn reads_services_in(&self, namespace: &Namespace) -> bool {
+        self.namespaces.is_none() || self.permissions.may_read_services(&self.whole, namespace)
+    }
+
+    /// Removes other teams' services from a Cluster's `imports.always`. Whoever may write the
+    /// Cluster reads all of it, or applying what they have read would delete the rest.
+    pub fn redact(&self, document: &mut Document) {
+        if self.namespaces.is_none() || document.kind != Kind::Cluster.as_str() {
+            return;
+        }
+        let Ok(cluster) = document.metadata.name.as_str().parse() else { return };
+        let write = Permission::new(Verb::Write, Kind::Cluster);
+        if self.permissions.allows(&self.whole, write, &Location::Scope(Scope::Cluster(cluster))) {
+            return;
+        }
+        if let Some(Value::Array(always)) = document.spec.pointer_mut("/imports/always") {
+            always.retain(|name| {
+                let service = name.as_str().and_then(|name| name.parse::<ServiceName>().ok());
+                service.is_some_and(|service| self.reads_services_in(&service.namespace))
+            });
+        }
     }
 
     /// Whoever may read something in a namespace sees all clusters, because all of them serve it.

@@ -11,8 +11,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use bytes::Bytes;
 use parking_lot::RwLock;
 use rialto_types::error::Chain;
-use rialto_types::finding::{Finding, FindingLevel};
-use rialto_types::id::{ClusterName, ServiceName};
+use rialto_types::finding::{Finding, FindingLevel, FindingOwner};
+use rialto_types::id::{ClusterName, Namespace, ServiceName};
 use rialto_types::resource::policy::JwtProvider;
 use rialto_types::snapshot::{Access, Snapshot};
 use rialto_wire::digest::{hex, sha256};
@@ -33,6 +33,8 @@ pub(crate) struct KeyStore {
     fetcher: Arc<KeyFetcher>,
     /// By `jwksUri`, or by the text of `jwks`.
     entries: RwLock<BTreeMap<String, KeyEntry>>,
+    /// The entries that the policies of each namespace name.
+    users: RwLock<BTreeMap<Namespace, BTreeSet<String>>>,
 }
 
 #[derive(Debug)]
@@ -99,14 +101,16 @@ impl KeyStore {
         metrics: Arc<Metrics>,
     ) -> Self {
         let fetcher = KeyFetcher { config, directory, metrics, last_version: AtomicU64::new(0) };
-        Self { fetcher: Arc::new(fetcher), entries: RwLock::default() }
+        Self { fetcher: Arc::new(fetcher), entries: RwLock::default(), users: RwLock::default() }
     }
 
     /// Adds a snapshot's providers, before the workers get it. Keys are fetched at once only for
     /// services that this cluster exports; others are fetched when a request needs them.
     pub(crate) fn add(&self, snapshot: &Snapshot, cluster: &ClusterName) {
+        let mut users: BTreeMap<Namespace, BTreeSet<String>> = BTreeMap::new();
         for (service, provider) in providers(snapshot) {
             let name = source_name(provider);
+            users.entry(service.namespace.clone()).or_default().insert(name.to_owned());
             let source = self.source(provider).unwrap_or_else(|| {
                 let entry = self.fetcher.start(provider);
                 let source = Arc::clone(&entry.source);
@@ -119,6 +123,7 @@ impl KeyStore {
                 source.wanted.iter().for_each(Notify::notify_one);
             }
         }
+        *self.users.write() = users;
     }
 
     /// Forgets the providers that a snapshot no longer has, after the workers have got it.
@@ -145,11 +150,18 @@ impl KeyStore {
         self.entries.read().get(source_name(provider)).map(|entry| Arc::clone(&entry.source))
     }
 
-    /// The key sets that cannot be fetched or used.
+    /// The key sets that cannot be fetched or used. Every namespace's first one comes first, so
+    /// that one team cannot take all places.
     pub(crate) fn findings(&self) -> Vec<Finding> {
         let entries = self.entries.read();
-        let findings = entries.values().filter_map(|entry| entry.source.finding());
-        findings.take(limits::JWKS_FINDINGS_MAX).collect()
+        let mut findings = Vec::new();
+        for (namespace, names) in self.users.read().iter() {
+            let found = names.iter().filter_map(|name| entries.get(name)?.source.finding());
+            let owned = found.map(|it| it.with_owner(FindingOwner::Namespace(namespace.clone())));
+            findings.extend(owned.enumerate());
+        }
+        findings.sort_by_key(|(rank, _)| *rank);
+        findings.into_iter().map(|(_, finding)| finding).take(limits::JWKS_FINDINGS_MAX).collect()
     }
 }
 

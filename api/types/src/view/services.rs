@@ -107,6 +107,9 @@ pub struct ServiceRow {
     /// Present if too many of its requests failed in the last 30 seconds: how many, and where.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failing_requests: Option<String>,
+    /// Present if callers that it has served are now refused: who, and why.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub refused_callers: Option<String>,
     /// The clusters that have it.
     pub clusters: Vec<ServiceInClusterCell>,
     /// `9080/http`, several with commas.

@@ -1,5 +1,6 @@
 //! `check`: lists problems in groups, with their fixes. The rules are in `insight::check`.
 
+use rialto_insight::causes::group_checks;
 use rialto_insight::check::{CheckInput, CheckedService, StoredObjects, text};
 use rialto_rest::client::{Error, RestClient};
 use rialto_types::api::check::{CheckLevel, CheckOutcome};
@@ -10,7 +11,7 @@ use rialto_wire::identity::now;
 
 use super::ApiOptions;
 use crate::failure::{CliError, Exit};
-use crate::print::Style;
+use crate::print::{self, OutputFormat, Style};
 
 /// Check the federation for problems and suggest fixes
 #[derive(Debug, clap::Args)]
@@ -34,7 +35,12 @@ enum FailOn {
 pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     let (client, printer) = arguments.api.client_and_printer()?;
     let checks = fetch_checks(&client).await?;
-    printer.print(&checks, |style| render(&checks, style))?;
+    let is_grouped = printer.format == OutputFormat::Table;
+    let shown = if is_grouped { group_checks(checks.clone()) } else { checks.clone() };
+    printer.print(&shown, |style| render(&shown, style))?;
+    if shown.len() < checks.len() {
+        print::note("problems with one cause count as one; `rialto check -o wide` lists each");
+    }
     let has = |level| checks.iter().any(|check| check.level == level);
     Ok(match arguments.fail_on {
         _ if has(CheckLevel::Failed) => Exit::Failed,
@@ -65,8 +71,7 @@ async fn check_locally(client: &RestClient) -> Result<Vec<CheckOutcome>, Error> 
             seen.stored = Some(stored);
             seen.upgrade = client.upgrade_status().await.ok();
             seen.traffic = client.traffic(&traffic::TrafficQuery::default()).await.ok();
-            seen.failing_services =
-                client.services_by_errors("").await.map(|it| it.items).unwrap_or_default();
+            seen.failing_services = client.service_rows("").await.unwrap_or_default();
         }
         Err(Error::Refused(problem)) if problem.code == Code::NoLeader => {}
         Err(error) => return Err(error),

@@ -9,7 +9,7 @@ use rialto_types::error::{Code, Problem};
 use rialto_types::finding::{AgentDiagnostics, FindingLevel};
 use rialto_types::id::{ClusterName, Namespace, ResourceName, Revision};
 use rialto_types::object::{BuiltInRole, Category, Document, Key, Kind, Metadata};
-use rialto_types::resource::cluster::{ClusterStatus, SubscriberStatus};
+use rialto_types::resource::cluster::{ClusterStatus, ContactState, SubscriberStatus};
 use rialto_types::resource::rollout::Rollout;
 use rialto_types::resource::service::ServiceStatus;
 use rialto_types::resource::stateful::StatefulStatus;
@@ -65,6 +65,8 @@ struct ObjectDetails {
     /// Why endpoints of the service fail, by cluster.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     failing: BTreeMap<ResourceName, String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    health: Option<requests::Health>,
     /// The service's request statistics for the last 30 seconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     requests: Option<requests::RequestSummary>,
@@ -108,7 +110,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     };
     let rollout =
         if key.kind == Kind::Service { rollout::fetch(&client, &key).await } else { None };
-    let requests = requests::fetch(&client, &key).await;
+    let row = requests::fetch(&client, &key).await;
     // Only a service has related policies.
     let capacity = capacity::fetch(&client, &key, &related).await;
     let described = ObjectDetails {
@@ -116,7 +118,8 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
         related,
         unreadable,
         failing,
-        requests,
+        health: row.as_ref().map(requests::Health::of),
+        requests: row.and_then(requests::RequestSummary::of),
         links,
         capacity,
         rollout,
@@ -169,6 +172,7 @@ fn render(key: &Key, described: &ObjectDetails, style: Style) -> Result<String, 
         related,
         unreadable,
         failing,
+        health,
         requests,
         links,
         capacity,
@@ -179,6 +183,7 @@ fn render(key: &Key, described: &ObjectDetails, style: Style) -> Result<String, 
     let mut text = render_overview(key, object, style)?;
     match key.kind.category() {
         Category::Service => {
+            text.extend(health.iter().map(requests::Health::render));
             text.push_str(&render_service(object, style));
             text.push_str(&render_failing(failing, style));
             text.extend(requests.iter().map(|requests| requests.render(style)));
@@ -477,24 +482,24 @@ fn render_cluster(document: &Document, style: Style) -> String {
         text.push_str("  none: no other cluster reaches its services; start `rialto gateway`\n");
     }
     if let Some(examined) = &status.examined {
-        text.push_str(&render_diagnostics(examined, style));
+        text.push_str(&render_diagnostics(examined, status.agent.state, style));
     }
     text.push_str(&format!("\n{}\n", style.heading("snapshot subscribers")));
     text.push_str(&render_subscribers(&status.subscribers));
     text
 }
 
-fn render_diagnostics(examined: &AgentDiagnostics, style: Style) -> String {
+fn render_diagnostics(examined: &AgentDiagnostics, agent: ContactState, style: Style) -> String {
     let age = print::format_age(std::time::Duration::from_millis(examined.age_ms));
     let heading = style.heading("inside the cluster");
     let release = &examined.version;
     let mut text = format!("\n{heading}  reported by the agent, release {release}, {age} ago\n");
     for finding in &examined.findings {
         let mark = match finding.level {
-            FindingLevel::Good => style.good("✓"),
+            FindingLevel::Good if agent == ContactState::Connected => style.good("✓"),
             FindingLevel::Warning => style.warning("!"),
             FindingLevel::Failed => style.bad("✕"),
-            FindingLevel::Unknown => "-".to_string(),
+            FindingLevel::Good | FindingLevel::Unknown => "-".to_string(),
         };
         text.push_str(&format!("  {mark} {:<18} {}\n", finding.about, finding.text));
         if let Some(fix) = &finding.fix {

@@ -1,8 +1,12 @@
 //! `get`: prints objects as a table, or as documents that `apply` accepts.
 
+use std::collections::BTreeMap;
+
+use rialto_rest::client::RestClient;
 use rialto_types::api::DocumentList;
 use rialto_types::id::{Namespace, Revision};
 use rialto_types::object::{Category, Document, Kind};
+use rialto_types::view::Level;
 use rialto_wire::identity::now;
 
 use super::{ApiOptions, target};
@@ -51,19 +55,40 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     if arguments.watch {
         return watch::run(&client, *kind, namespace.clone(), key, &printer).await;
     }
+    let is_table = matches!(printer.format, OutputFormat::Table | OutputFormat::Wide);
+    let levels = match *kind == Kind::Service && is_table {
+        true => {
+            Some(fetch_levels(&client, name.or(namespace.as_ref().map(|it| it.as_str()))).await)
+        }
+        false => None,
+    };
+    let render = |items: &[Document]| render_table(*kind, items, levels.as_ref(), &printer).0;
     match key {
         Some(key) => {
             let document = client.get_at(&key, arguments.at).await?;
-            printer.print(&document, |_| {
-                render_rows(*kind, std::slice::from_ref(&document), &printer).0
-            })?;
+            printer.print(&document, |_| render(std::slice::from_ref(&document)))?;
         }
         None => {
             let list = client.list_at(*kind, namespace.as_ref(), arguments.at).await?;
-            print_list(&list, *kind, namespace.as_ref(), &printer)?;
+            if levels.is_some() && !list.items.is_empty() {
+                print::warnings(&list.warnings);
+                printer.write(&render(&list.items))?;
+            } else {
+                print_list(&list, *kind, namespace.as_ref(), &printer)?;
+            }
         }
     }
     Ok(Exit::Done)
+}
+
+/// The health of services, by `NAMESPACE/NAME`.
+type Levels = BTreeMap<String, Level>;
+
+/// Without a response, every service is unknown.
+async fn fetch_levels(client: &RestClient, name: Option<&str>) -> Levels {
+    let rows = client.service_rows(&name.unwrap_or_default().replace('/', " ")).await;
+    let rows = rows.unwrap_or_default().into_iter();
+    rows.map(|row| (format!("{}/{}", row.namespace, row.name), row.level)).collect()
 }
 
 pub(super) fn print_list(
@@ -93,6 +118,15 @@ fn to_yaml_stream(list: &DocumentList) -> Result<String, CliError> {
 
 /// The items as text, and the same without headings.
 fn render_rows(kind: Kind, items: &[Document], printer: &Printer) -> (String, String) {
+    render_table(kind, items, None, printer)
+}
+
+fn render_table(
+    kind: Kind,
+    items: &[Document],
+    levels: Option<&Levels>,
+    printer: &Printer,
+) -> (String, String) {
     if printer.format == OutputFormat::Name {
         let names: String = items.iter().map(|item| format!("{}\n", target::name(item))).collect();
         return (names.clone(), names);
@@ -102,11 +136,14 @@ fn render_rows(kind: Kind, items: &[Document], printer: &Printer) -> (String, St
     if is_wide {
         columns.extend(columns::stated_by_column(items));
     }
-    let headings: Vec<&str> = columns.iter().map(|column| column.heading).collect();
+    let mut headings: Vec<&str> = columns.iter().map(|column| column.heading).collect();
+    headings.extend(levels.map(|_| "HEALTH"));
     let mut table = TextTable::new(&headings);
     let now = now();
     for item in items {
-        table.add_row(columns.iter().map(|column| (column.cell)(item, now)).collect());
+        let level = levels.map(|it| it.get(&target::name(item)).unwrap_or(&Level::Unknown));
+        let cells = columns.iter().map(|column| (column.cell)(item, now));
+        table.add_row(cells.chain(level.map(|level| level.as_str().into())).collect());
     }
     (table.render(), table.render_rows())
 }

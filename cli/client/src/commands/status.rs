@@ -9,7 +9,8 @@ use rialto_types::id::ClusterName;
 use rialto_types::resource::cluster::ContactState;
 use rialto_types::traffic::transport_text;
 use rialto_types::traffic::{LinkRates, TrafficQuery};
-use serde::Serialize;
+use rialto_types::view::Level;
+use serde::{Deserialize, Serialize};
 
 use super::ApiOptions;
 use super::converge::{lag_reason, subscriber_name};
@@ -32,29 +33,51 @@ struct StatusOutput<'a> {
     #[serde(flatten)]
     status: &'a FederationStatus,
     links: Vec<LinkRates>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    health: Option<Health>,
+}
+
+/// The levels of the web UI's overview.
+#[derive(Debug, Serialize, Deserialize)]
+struct Health {
+    level: Level,
+    sentence: String,
+    clusters: Vec<ClusterHealth>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct ClusterHealth {
+    name: ClusterName,
+    level: Level,
 }
 
 pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     let (client, printer) = arguments.api.client_and_printer()?;
     let status = client.status().await?;
     // Missing traffic statistics must not hide the rest of the status.
-    let links = client.traffic(&TrafficQuery::default()).await.map(|traffic| traffic.links);
-    let shown = StatusOutput { status: &status, links: links.unwrap_or_default() };
+    let query = TrafficQuery::default();
+    let (traffic, health) = tokio::join!(client.traffic(&query), client.overview());
+    let links = traffic.map(|traffic| traffic.links).unwrap_or_default();
+    let shown = StatusOutput { status: &status, links, health: health.ok() };
     let names = status.clusters.iter().map(|cluster| &cluster.name);
     printer.print_list(&shown, names, |style| {
-        render(&status, style) + &render_transports(&shown.links)
+        render(&status, shown.health.as_ref(), style) + &render_transports(&shown.links)
     })?;
     print::warnings(&status.warnings);
     Ok(Exit::Done)
 }
 
-fn render(status: &FederationStatus, style: Style) -> String {
+fn render(status: &FederationStatus, health: Option<&Health>, style: Style) -> String {
     let mut text = render_members(&status.members);
     text.push('\n');
     if status.clusters.is_empty() {
         text.push_str("no cluster yet; apply a Cluster, then `rialto join token --cluster NAME`\n");
     } else {
-        text.push_str(&render_clusters(status));
+        text.push_str(&render_clusters(status, health));
+        if let Some(health) = health.filter(|it| it.level != Level::Healthy) {
+            let (level, sentence) = (health.level.as_str(), print::one_line(&health.sentence));
+            text.push_str(&format!("\n{} {level}: {sentence}\n", style.warning("!")));
+        }
     }
     text.push('\n');
     text.push_str(&render_edges(status));
@@ -93,11 +116,17 @@ pub(super) fn role_name(role: MemberRole) -> &'static str {
     }
 }
 
-fn render_clusters(status: &FederationStatus) -> String {
+fn render_clusters(status: &FederationStatus, health: Option<&Health>) -> String {
     let mut table = TextTable::new(&[
         "CLUSTER", "AGENT", "GATEWAYS", "SERVICES", "EXPORTS", "REVISION", "TRAFFIC",
     ]);
     for cluster in &status.clusters {
+        let card = health.and_then(|it| it.clusters.iter().find(|it| it.name == cluster.name));
+        let traffic = match card.map_or(Level::Unknown, |card| card.level) {
+            _ if cluster.drained => "drained",
+            Level::Healthy => "normal",
+            level => level.as_str(),
+        };
         table.add_row(vec![
             cluster.name.to_string(),
             format_contact(&cluster.agent),
@@ -105,7 +134,7 @@ fn render_clusters(status: &FederationStatus) -> String {
             cluster.services.to_string(),
             cluster.exports.to_string(),
             oldest_revision(status, &cluster.name),
-            if cluster.drained { "drained" } else { "normal" }.to_string(),
+            traffic.to_string(),
         ]);
     }
     table.render()

@@ -1,12 +1,15 @@
 //! `top`: shows live traffic statistics.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::limits;
+use rialto_rest::client::RestClient;
 use rialto_types::duration;
 use rialto_types::id::{ClusterName, ServiceName};
 use rialto_types::traffic::transport_text;
 use rialto_types::traffic::{FlowRates, LinkRates, Rates, TrafficQuery, TrafficSummary};
+use rialto_types::view::Level;
 
 use super::ApiOptions;
 use crate::failure::{CliError, Exit};
@@ -50,6 +53,9 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
         }
     })?;
     print::warnings(traffic.gaps.iter().map(|gap| &gap.text));
+    if matches!(printer.format, OutputFormat::Table | OutputFormat::Wide) {
+        print::warnings(&health_warnings(&client, &traffic.flows).await);
+    }
     if traffic.omitted > 0 {
         let count = traffic.omitted;
         print::note(&format!("{count} more flows; choose with --service, --from or --to"));
@@ -57,9 +63,26 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     Ok(Exit::Done)
 }
 
+/// The health of the first services whose failed or refused calls need attention.
+async fn health_warnings(client: &RestClient, flows: &[FlowRates]) -> Vec<String> {
+    let is_bad = |rates: &Rates| rates.errors > 0 || rates.refused > 0;
+    let bad = flows.iter().filter(|flow| flow.rates.as_ref().is_some_and(is_bad));
+    let services: BTreeSet<&ServiceName> = bad.flat_map(|flow| &flow.service).collect();
+    if services.is_empty() {
+        return Vec::new();
+    }
+    let rows = client.service_rows("").await.unwrap_or_default();
+    let warnings = rows.into_iter().filter_map(|row| {
+        let service = ServiceName::new(row.namespace, row.name);
+        (matches!(row.level, Level::Degraded | Level::Failing) && services.contains(&service))
+            .then(|| format!("{service} is {}: {}", row.level.as_str(), row.text))
+    });
+    warnings.take(limits::TOP_WARNINGS_MAX).collect()
+}
+
 fn names(flows: &[FlowRates]) -> String {
     let names = flows.iter().filter_map(|flow| flow.service.as_ref()).map(ToString::to_string);
-    let names: std::collections::BTreeSet<String> = names.collect();
+    let names: BTreeSet<String> = names.collect();
     names.into_iter().map(|name| format!("{name}\n")).collect()
 }
 
@@ -82,7 +105,12 @@ fn render_flows(traffic: &TrafficSummary, columns: Columns, style: Style) -> Str
     }
     let headings =
         ["FROM", "SERVICE", "TO", "RPS", "ERR", "P50", "P95", "P99", "REFUSED", "BYTES/S"];
-    let shown = if columns == Columns::All { headings.len() } else { headings.len() - 2 };
+    let has_refusals = traffic.flows.iter().flat_map(|it| &it.rates).any(|it| it.refused > 0);
+    let shown = match columns {
+        Columns::All => headings.len(),
+        Columns::Default if has_refusals => headings.len() - 1,
+        Columns::Default => headings.len() - 2,
+    };
     let mut table = TextTable::new(&headings[..shown]);
     for FlowRates { from, service, to, rates } in &traffic.flows {
         let mut row = vec![

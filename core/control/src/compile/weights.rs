@@ -71,12 +71,6 @@ pub(super) fn apply(
     (has_route || !rules.is_empty()).then(|| RouteEntry { service: service.clone(), rules })
 }
 
-/// Whether a FailoverPolicy's weights are part of the rule.
-pub fn has_policy_weights(rule: &RouteRule) -> bool {
-    // Names are in lower case, so only `apply` puts this kind into a source.
-    rule.source.contains(Kind::FailoverPolicy.as_str())
-}
-
 /// The services whose route entries depend on the weights of `service`.
 pub(super) fn dependents(state: &State, service: &ServiceName) -> BTreeSet<ServiceName> {
     let mut services = BTreeSet::from([service.clone()]);

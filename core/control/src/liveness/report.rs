@@ -173,12 +173,13 @@ impl LivenessReport {
         self
     }
 
-    /// Adds the agents' latest endpoint counts to a service's status. The report must be merged.
+    /// Adds the connected agents' endpoint counts to a service's status. The report must be merged.
     pub fn add_health(&self, service: &ServiceName, status: &mut ServiceStatus) {
         for (name, cluster) in &mut status.clusters {
             let Ok(at) = self.agents.binary_search_by(|it| it.cluster.cmp(name)) else { continue };
             let agent = &self.agents[at];
-            let Some(age_ms) = agent.health_age_ms else { continue };
+            let is_current = agent.contact.state == ContactState::Connected;
+            let Some(age_ms) = agent.health_age_ms.filter(|_| is_current) else { continue };
             let rest = &agent.health[agent.health.partition_point(|it| it.service < *service)..];
             let of_service = rest.iter().take_while(|summary| summary.service == *service);
             let count = |summary: &HealthSummary| EndpointCount {

@@ -227,6 +227,7 @@ fn an_agent_that_never_connected_is_unknown_and_reports_no_health() {
     liveness.set_agent_health(&east(), stream, unsorted, start);
     let told = EndpointCount { port: 9080, healthy: 1, total: 2, age_ms: 3_000 };
     assert_eq!(counts(&liveness, after(start, 3)), [told]);
+    assert_eq!(counts(&liveness, after(start, 150)), [], "the counts of a lost agent are unknown");
 }
 
 #[test]

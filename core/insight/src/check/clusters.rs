@@ -49,7 +49,9 @@ pub(super) fn check_each(documents: &[Document], version: &str) -> Vec<CheckOutc
         let Some(diagnosis) = &cluster.examined else { continue };
         findings
             .extend(diagnosis.findings.iter().filter_map(|found| from_agent_finding(name, found)));
-        findings.extend(passing_summary(name, diagnosis));
+        if cluster.agent.state == ContactState::Connected {
+            findings.extend(passing_summary(name, diagnosis));
+        }
         let clock =
             clock_skew(diagnosis.clock_ahead_ms).and_then(|found| from_agent_finding(name, &found));
         findings.extend(clock.map(|finding| finding.with_code(Code::IdentityRefused)));
@@ -82,10 +84,10 @@ fn from_agent_finding(cluster: &ClusterName, found: &finding::Finding) -> Option
     let text = format!("{cluster}  {}: {}", found.about, found.text);
     let finding = CheckOutcome::new(INSIDE, level, text)
         .with_subject(format!("{} of {cluster}", found.about));
-    Some(match &found.fix {
-        Some(fix) => finding.with_fix(fix.clone()),
-        None => finding,
-    })
+    // The subject of an owned finding is a kind and a name.
+    let kind = found.owner.as_ref().and_then(|_| found.about.split(' ').next());
+    let cause = kind.map(|kind| format!("{kind} findings of {cluster}"));
+    Some(CheckOutcome { fix: found.fix.clone(), owner: found.owner.clone(), cause, ..finding })
 }
 
 /// Summarizes all of an agent's passing findings in one line.

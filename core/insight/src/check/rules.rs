@@ -6,6 +6,7 @@ use std::num::NonZeroU16;
 
 use rialto_types::api::ObjectStatus;
 use rialto_types::error::Code;
+use rialto_types::finding::FindingOwner;
 use rialto_types::id::{ServiceName, Timestamp};
 use rialto_types::object::{Document, Kind, Spec};
 use rialto_types::resource::route::HttpRule;
@@ -29,8 +30,10 @@ pub(super) fn check_rules(objects: &[Document], now: Timestamp) -> Vec<CheckOutc
             let text = format!("{}: {}", document.subject(), problem.detail);
             let finding = CheckOutcome::new(RULES, level, text)
                 .with_subject(document.subject())
+                .with_cause(format!("{}: {}", document.kind, problem.code.title()))
                 .with_code(problem.code);
-            findings.push(CheckOutcome { fix: problem.hint, ..finding });
+            let owner = document.metadata.namespace.clone().map(FindingOwner::Namespace);
+            findings.push(CheckOutcome { fix: problem.hint, owner, ..finding });
         }
     }
     findings.extend(check_catch_all(objects));

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use rialto_control::liveness::{GatewayPresence, GatewaysByCluster};
 use rialto_types::error::Code;
+use rialto_types::finding::FindingOwner;
 use rialto_types::id::ClusterName;
 use rialto_types::resource::service::ServiceStatus;
 use rialto_types::view::{self, services::ServiceRow};
@@ -28,7 +29,8 @@ pub(super) fn check_services(
         let first_new = findings.len();
         for conflict in &status.conflicts {
             let finding =
-                CheckOutcome::new(SERVICES, Level::Warning, format!("{name}: {conflict}"));
+                CheckOutcome::new(SERVICES, Level::Warning, format!("{name}: {conflict}"))
+                    .with_cause("conflicting definitions");
             let fix = "give its ports the same definition in every cluster";
             findings.push(finding.with_code(Code::DefinitionConflict).with_fix(fix));
         }
@@ -48,8 +50,10 @@ pub(super) fn check_services(
         let row = failing.get(name);
         let is_dead = serving.healthy.is_empty() && !serving.dead.is_empty();
         findings.extend(row.filter(|_| !is_dead).and_then(|row| failing_requests(name, row)));
+        findings.extend(row.and_then(|row| refused_callers(name, row)));
         for finding in &mut findings[first_new..] {
-            finding.subject = Some(format!("service {name}"));
+            finding.subject.get_or_insert_with(|| format!("service {name}"));
+            finding.owner = name.parse().ok().map(FindingOwner::Service);
         }
     }
     findings.extend(unknown.into_iter().map(|(cluster, count)| {
@@ -76,12 +80,25 @@ pub(super) fn check_services(
 /// Endpoints may pass their health checks and still fail their callers.
 fn failing_requests(name: &str, row: &ServiceRow) -> Option<CheckOutcome> {
     let text = format!("{name}: {}", row.failing_requests.as_ref()?);
-    let level = if row.level == view::Level::Failing { Level::Failed } else { Level::Warning };
     let fix = format!(
         "`rialto describe service {name}` shows its last changes and injected faults, \
          `rialto top` its callers"
     );
-    Some(CheckOutcome::new(SERVICES, level, text).with_fix(fix))
+    Some(CheckOutcome::new(SERVICES, level_of(row), text).with_cause("requests fail").with_fix(fix))
+}
+
+fn refused_callers(name: &str, row: &ServiceRow) -> Option<CheckOutcome> {
+    let text = format!("{name}: {}", row.refused_callers.as_ref()?);
+    let fix = format!(
+        "`rialto describe service {name}` shows its policies, `rialto history` what changed; if \
+         the refusal is intended, stop the caller"
+    );
+    let finding = CheckOutcome::new(SERVICES, level_of(row), text).with_fix(fix);
+    Some(finding.with_subject(format!("callers of {name}")).with_cause("callers are refused"))
+}
+
+fn level_of(row: &ServiceRow) -> Level {
+    if row.level == view::Level::Failing { Level::Failed } else { Level::Warning }
 }
 
 /// The services with healthy endpoints in a cluster that has no connected gateway.
@@ -173,7 +190,9 @@ impl<'a> ExportHealth<'a> {
             (level, format!("{name}: no healthy endpoint in {dead}; {others}"))
         };
         let fix = format!("`rialto describe service {name}` says where it should run, and why not");
-        let finding = CheckOutcome::new(SERVICES, level, text);
+        let clusters: Vec<&str> = dead.iter().map(|(cluster, _)| cluster.as_str()).collect();
+        let cause = format!("no healthy endpoint in {}", clusters.join(", "));
+        let finding = CheckOutcome::new(SERVICES, level, text).with_cause(cause);
         Some(finding.with_code(Code::NoHealthyEndpoint).with_fix(fix))
     }
 }

@@ -17,6 +17,7 @@ use rialto_types::view::{Level, Ref};
 use super::level::{is_connected, urgency};
 use super::services::{descending, service_name};
 use super::{FederationView, LevelHistory, text};
+use crate::causes;
 use crate::connectivity::connection_fix;
 
 impl FederationView {
@@ -41,7 +42,15 @@ impl FederationView {
             let requests = descending(a.requests_per_second, b.requests_per_second);
             urgencies.then(services).then(requests).then_with(|| a.subject.cmp(&b.subject))
         });
-        items
+        // The web UI shows services of unknown health with the cluster that causes it.
+        let cause = |item: &Attention| {
+            let is_grouped = service_of(&item.subject).is_some() && item.level != Level::Unknown;
+            is_grouped.then(|| (item.level, item.detail.clone()))
+        };
+        causes::group(items, cause, |first, others| {
+            first.services += others.iter().map(|item| item.services).sum::<u32>();
+            first.why.push(causes::likewise(others.into_iter().map(|item| item.title)));
+        })
     }
 
     /// Adds what is known about why a service is unhealthy, and drops its last change if that
@@ -54,7 +63,8 @@ impl FederationView {
             Some(format!("{}: {}", cell.name, self.unhealthy_reason(&service, &cell.name)?))
         }));
         // Routes and policies cannot fail a health check. Only the agent's registry can.
-        if row.clusters.iter().any(|cell| cell.exported && cell.healthy < cell.total) {
+        let lacks_endpoints = row.clusters.iter().any(|it| it.exported && it.healthy < it.total);
+        if lacks_endpoints && row.refused_callers.is_none() {
             item.last_change.take_if(|change| !change.automatic);
         }
         if row.failing_requests.is_none() {
@@ -167,7 +177,7 @@ fn service_of(subject: &Ref) -> Option<ServiceName> {
     Some(ServiceName::new(namespace, subject.name.parse().ok()?))
 }
 
-fn item(level: Level, subject: Ref, title: String, detail: String) -> Attention {
+pub(super) fn item(level: Level, subject: Ref, title: String, detail: String) -> Attention {
     Attention {
         level,
         subject,

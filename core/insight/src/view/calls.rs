@@ -13,6 +13,7 @@ use rialto_types::view::service::{
 
 use super::services::descending;
 use super::stats::involves;
+use super::text::caller_name;
 use super::{FederationView, text};
 use crate::limits;
 
@@ -112,12 +113,4 @@ fn caller_text(
         format!("{:.1} requests per second{errors}", rates.requests_per_second)
     });
     format!("{who} in {cluster}, {to}: {stats}")
-}
-
-fn caller_name(identity: Option<&SpiffeId>) -> String {
-    match (identity.and_then(SpiffeId::as_workload), identity) {
-        (Some((namespace, account)), _) => format!("{namespace}/{account}"),
-        (None, Some(identity)) => identity.to_string(),
-        (None, None) => "unknown caller".into(),
-    }
 }

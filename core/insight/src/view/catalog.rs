@@ -8,7 +8,7 @@ use rialto_types::id::{ClusterName, ResourceName, Revision, ServiceName};
 use rialto_types::map::Map;
 use rialto_types::resource::cluster::GatewayAddress;
 use rialto_types::resource::owner::Owner;
-use rialto_types::resource::service::ServicePort;
+use rialto_types::resource::service::{ServiceOrigin, ServicePort};
 
 /// All services and clusters, without their health.
 #[derive(Debug, Default)]
@@ -35,6 +35,7 @@ pub struct ServicePresence {
     pub exported_by: Option<Owner>,
     /// The ports of the merged definition that this cluster serves.
     pub ports: Vec<u16>,
+    pub(super) origin: Option<Box<ServiceOrigin>>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -104,7 +105,8 @@ fn catalog_service(state: &State, name: &ServiceName) -> Option<CatalogService> 
         let mut ports = definition.clusters.get(cluster).cloned().unwrap_or_default();
         let served = udp.iter().filter(|port| port.clusters.contains(cluster));
         ports.extend(served.map(|port| port.port.get()));
-        (cluster.clone(), ServicePresence { exported_by, ports })
+        let origin = state.service_origin(name, cluster).cloned().map(Box::new);
+        (cluster.clone(), ServicePresence { exported_by, ports, origin })
     });
     Some(CatalogService {
         workspace: state.workspace_of(&name.namespace).cloned(),

@@ -1,45 +1,142 @@
-//! A service's failover order, computed by the gateways' own ranking from the agents' health
-//! reports.
+//! Where a service's calls go: its route's backends, each in the failover order that the gateways'
+//! own ranking computes from the agents' health reports.
 
 use std::collections::BTreeMap;
 
-use rialto_control::compile::weights::has_policy_weights;
 use rialto_routing::choose::{RankedCluster, failover_order};
 use rialto_routing::health::HealthCounts;
 use rialto_types::id::{ClusterName, ServiceName};
-use rialto_types::resource::service::Transport;
+use rialto_types::resource::route::HttpMatch;
+use rialto_types::resource::service::{AppProtocol, Transport};
 use rialto_types::snapshot::{RouteRule, ServiceEntry, Snapshot};
 use rialto_types::view::Level;
 use rialto_types::view::service::{FailoverFrom, FailoverStep};
 
 use super::FederationView;
+use super::level::worse;
+
+/// A service that gets some of the calls to the first port of a service, which may be itself.
+pub(super) struct RoutedBackend {
+    pub(super) service: ServiceName,
+    /// `None` if no cluster exports it.
+    pub(super) entry: Option<ServiceEntry>,
+    port: (Transport, u16),
+    share: f64,
+    /// The parts of `share` that weights send to a named cluster.
+    weights: BTreeMap<ClusterName, f64>,
+}
+
+/// The backends of the calls that meet no rule's conditions, the largest first.
+pub(super) fn routed_backends(
+    snapshot: &Snapshot,
+    parent: &ServiceEntry,
+    entry_of: impl Fn(&ServiceName) -> Option<ServiceEntry>,
+) -> Vec<RoutedBackend> {
+    let tcp = parent.ports.first().map(|port| (port.app_protocol, port.port.get()));
+    let udp = parent.udp_ports.first().map(|port| (AppProtocol::Udp, port.port.get()));
+    let Some((protocol, port)) = tcp.or(udp) else { return Vec::new() };
+    let new = |service: &ServiceName, port, share| RoutedBackend {
+        service: service.clone(),
+        entry: entry_of(service),
+        port: (protocol.transport(), port),
+        share,
+        weights: BTreeMap::new(),
+    };
+    let Some(rule) = default_rule(snapshot, &parent.name, protocol, port) else {
+        return vec![new(&parent.name, port, 1.0)];
+    };
+    let total: f64 = rule.backends.iter().map(|backend| f64::from(backend.weight)).sum();
+    let mut backends = BTreeMap::new();
+    for backend in rule.backends.iter().filter(|backend| backend.weight > 0) {
+        let (service, port) = (&backend.service, backend.port.unwrap_or(port));
+        let routed = backends.entry((service, port)).or_insert_with(|| new(service, port, 0.0));
+        let share = f64::from(backend.weight) / total;
+        routed.share += share;
+        let is_pinned = routed.entry.as_ref().is_some_and(|it| it.stateful.pinning.is_some());
+        if let Some(cluster) = backend.cluster.as_ref().filter(|_| !is_pinned) {
+            *routed.weights.entry(cluster.clone()).or_default() += share;
+        }
+    }
+    let mut backends: Vec<RoutedBackend> = backends.into_values().collect();
+    backends.sort_by(|a, b| b.share.total_cmp(&a.share));
+    backends
+}
+
+/// The port's first rule without conditions, or else its least specific one.
+fn default_rule<'a>(
+    snapshot: &'a Snapshot,
+    service: &ServiceName,
+    protocol: AppProtocol,
+    port: u16,
+) -> Option<&'a RouteRule> {
+    let rules = snapshot.routes.get(service)?.rules.iter().filter(|rule| {
+        rule.port.is_none_or(|it| it == port)
+            && rule.udp == (protocol == AppProtocol::Udp)
+            && rule.server_names.is_empty()
+    });
+    let is_http =
+        protocol == AppProtocol::Http || (protocol.is_http() && rules.clone().any(|it| it.http));
+    let mut rules = rules.filter(|rule| rule.http == is_http);
+    let is_empty = |condition: &HttpMatch| condition.normalized() == HttpMatch::default();
+    rules
+        .clone()
+        .find(|it| it.condition.as_ref().is_none_or(is_empty))
+        .or_else(|| rules.next_back())
+}
 
 impl FederationView {
-    /// The failover order for callers in `from`, based on the service's first port.
+    /// The clusters that serve callers in `from`, with the sum of all backends' shares.
     pub(super) fn failover_order(
         &self,
         snapshot: &Snapshot,
-        entry: &ServiceEntry,
+        service: &ServiceName,
+        backends: &[RoutedBackend],
         from: &ClusterName,
     ) -> FailoverFrom {
-        let tcp = entry.ports.first().map(|port| (Transport::Tcp, port.port.get()));
-        let udp = entry.udp_ports.first().map(|port| (Transport::Udp, port.port.get()));
-        let Some((transport, port)) = tcp.or(udp) else {
-            return FailoverFrom { from: from.clone(), order: Vec::new() };
-        };
+        let mut order: Vec<FailoverStep> = Vec::new();
+        for backend in backends {
+            for mut step in self.backend_order(snapshot, backend, from) {
+                if backends.len() > 1 || backend.service != *service {
+                    step.why = format!("{}: {}", backend.service.name, step.why);
+                }
+                match order.iter_mut().find(|known| known.cluster == step.cluster) {
+                    Some(known) => {
+                        known.share += step.share;
+                        known.level = worse(known.level, step.level);
+                        known.why += &format!("; {}", step.why);
+                    }
+                    None => order.push(step),
+                }
+            }
+        }
+        FailoverFrom { from: from.clone(), order }
+    }
+
+    fn backend_order(
+        &self,
+        snapshot: &Snapshot,
+        backend: &RoutedBackend,
+        from: &ClusterName,
+    ) -> Vec<FailoverStep> {
+        let RoutedBackend { service, entry, port, share, weights } = backend;
         let known = |cluster: &ClusterName| {
             if !self.is_agent_connected(cluster) {
                 return None;
             }
-            let (healthy, total, _) = self.endpoint_counts(&entry.name, cluster, port)?;
+            let (healthy, total, _) = self.endpoint_counts(service, cluster, port.1)?;
             Some(HealthCounts { usable: healthy.min(total), total })
         };
-        let ranked = failover_order(snapshot, entry, from, (transport, port), known);
-        let mut weights = policy_weights(snapshot, &entry.name, (transport, port));
-        weights.retain(|_, _| entry.stateful.pinning.is_none());
+        let ranked =
+            entry.as_ref().map(|it| (it, failover_order(snapshot, it, from, *port, known)));
+        let Some((entry, ranked)) = ranked.filter(|(_, ranked)| !ranked.is_empty()) else {
+            let why =
+                format!("not exported to these callers: {:.0} % of calls fail", share * 100.0);
+            let cluster = from.clone();
+            return vec![FailoverStep { cluster, level: Level::Failing, why, share: 0.0 }];
+        };
         let weight = |it: &RankedCluster<'_>| weights.get(it.cluster).copied().unwrap_or(0.0);
         let served = |it: &RankedCluster<'_>| if can_serve(it) { weight(it) } else { 0.0 };
-        let failing_over = (1.0 - ranked.iter().map(served).sum::<f64>()).max(0.0);
+        let failing_over = (share - ranked.iter().map(served).sum::<f64>()).max(0.0);
         let step = |ranked: &RankedCluster<'_>| {
             let mut why = rank_reason(ranked, from, entry);
             if !weights.is_empty() {
@@ -47,12 +144,12 @@ impl FederationView {
             }
             FailoverStep {
                 cluster: ranked.cluster.clone(),
-                level: self.level_in(&entry.name, ranked),
+                level: self.level_in(service, ranked),
                 why,
                 share: served(ranked) + failing_over * ranked.share,
             }
         };
-        FailoverFrom { from: from.clone(), order: ranked.iter().map(step).collect() }
+        ranked.iter().map(step).collect()
     }
 
     fn level_in(&self, service: &ServiceName, ranked: &RankedCluster<'_>) -> Level {
@@ -65,30 +162,6 @@ impl FederationView {
             (false, Some(cell)) => cell.level,
         }
     }
-}
-
-/// The fraction of the service's own calls that a FailoverPolicy's weights send to each cluster,
-/// from the port's last rule that has them. Empty if no weights are in effect.
-fn policy_weights(
-    snapshot: &Snapshot,
-    service: &ServiceName,
-    (transport, port): (Transport, u16),
-) -> BTreeMap<ClusterName, f64> {
-    let is_weighted = |rule: &&RouteRule| {
-        has_policy_weights(rule)
-            && rule.udp == (transport == Transport::Udp)
-            && rule.port.is_none_or(|it| it == port)
-    };
-    let rule = snapshot.routes.get(service).and_then(|it| it.rules.iter().rfind(is_weighted));
-    let own = rule.into_iter().flat_map(|it| &it.backends).filter(|it| it.service == *service);
-    let total: f64 = own.clone().map(|backend| f64::from(backend.weight)).sum();
-    let mut weights = BTreeMap::new();
-    for backend in own.filter(|backend| backend.weight > 0) {
-        if let Some(cluster) = &backend.cluster {
-            *weights.entry(cluster.clone()).or_insert(0.0) += f64::from(backend.weight) / total;
-        }
-    }
-    weights
 }
 
 fn can_serve(ranked: &RankedCluster<'_>) -> bool {

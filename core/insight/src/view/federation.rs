@@ -17,7 +17,7 @@ use rialto_types::view::{Level, LevelCounts};
 
 use super::card::{self, Assessment, CardInput};
 use super::catalog::{self, Catalog};
-use super::findings::failed_subjects;
+use super::findings::{failed_subjects, service_failures};
 use super::level::{self, ClusterCell, is_connected};
 use super::stats::ServedCalls;
 use super::{ViewLiveness, ViewMetrics, text};
@@ -70,10 +70,11 @@ impl FederationView {
         let health: BTreeMap<&ClusterName, AgentHealth<'_>> =
             liveness.agents.iter().map(|agent| (&agent.cluster, AgentHealth::new(agent))).collect();
         let served = ServedCalls::from_flows(&stats.flows);
+        let failures = service_failures(&liveness.agents);
         let services = catalog.services.iter();
         let row = |(name, service): (&ServiceName, &catalog::CatalogService)| {
             let cells = cluster_cells(name, service, &catalog, &health, &gateways, &served);
-            (name.clone(), service_row(name, service, &cells, &health, &stats))
+            (name.clone(), service_row(name, service, &cells, &health, &stats, failures.get(name)))
         };
         let rows: BTreeMap<ServiceName, ServiceRow> = services.map(row).collect();
         let mut proportions: BTreeMap<&ClusterName, LevelCounts> = BTreeMap::new();
@@ -111,7 +112,9 @@ impl FederationView {
             gaps: self.liveness.gaps.clone(),
         };
         let window = self.metrics_window().map(|it| Arc::new(visibility.window(it).into_owned()));
-        let stats = window.map(|window| ViewMetrics::new(window, &catalog)).unwrap_or_default();
+        let mut stats = window.map(|it| ViewMetrics::new(it, &catalog)).unwrap_or_default();
+        stats.refused.clone_from(&self.stats.refused);
+        stats.refused.retain(|service, _| catalog.services.contains_key(service));
         // A gateway that the user cannot see still serves their services.
         Self::with_gateways(catalog, liveness, stats, self.gateways.clone(), self.now)
     }
@@ -161,9 +164,11 @@ impl FederationView {
         self.stats.window.as_deref()
     }
 
-    /// The services whose callers see failures.
+    /// The services whose callers see failures, or are no longer served.
     pub fn failing_services(&self) -> Vec<ServiceRow> {
-        self.rows.values().filter(|row| row.failing_requests.is_some()).cloned().collect()
+        let fails =
+            |row: &&ServiceRow| row.failing_requests.is_some() || row.refused_callers.is_some();
+        self.rows.values().filter(fails).cloned().collect()
     }
 
     pub fn clusters(&self, query: &ClustersQuery) -> Result<Clusters, Problem> {
@@ -244,11 +249,14 @@ fn cluster_cells<'a>(
 ) -> Vec<ClusterCell<'a>> {
     let cell = |(cluster, presence): (&'a ClusterName, &catalog::ServicePresence)| {
         let health = health.get(cluster);
+        let source = health.and_then(|it| it.agent.examined.as_ref()).zip(presence.origin.as_ref());
         ClusterCell {
             cluster,
             is_exported: presence.exported_by.is_some(),
             is_drained: catalog.clusters.get(cluster).is_some_and(|cluster| cluster.is_drained),
             is_agent_connected: health.is_some_and(|health| is_connected(&health.agent.contact)),
+            is_source_failing: source
+                .is_some_and(|(it, origin)| it.source_failure(origin).is_some()),
             gateways: gateways.get(cluster).copied().unwrap_or(GatewayPresence::Unconfirmed),
             endpoints: health.and_then(|health| health.endpoint_counts(name, presence)),
             calls: served.get(name, cluster),
@@ -263,9 +271,16 @@ fn service_row(
     cells: &[ClusterCell<'_>],
     health: &BTreeMap<&ClusterName, AgentHealth<'_>>,
     stats: &ViewMetrics,
+    failure: Option<&String>,
 ) -> ServiceRow {
     let rates = stats.service_rates(name);
-    let (level, text) = level::service_level(cells, &service.conflicts, rates.as_ref());
+    let refused = stats.refused.get(name);
+    let problems = [
+        refused.map(|refused| level::refusal_level(refused, rates.as_ref())),
+        failure.map(|text| (Level::Degraded, text.clone())),
+    ];
+    let own = level::service_level(cells, &service.conflicts, rates.as_ref());
+    let (level, text) = problems.into_iter().flatten().fold(own, level::add_problem);
     let shown = cells.iter().map(|cell| ServiceInClusterCell {
         name: cell.cluster.clone(),
         level: cell.level(),
@@ -282,6 +297,7 @@ fn service_row(
         level,
         text,
         failing_requests: level::failing_requests(cells, rates.as_ref()),
+        refused_callers: refused.map(|refused| refused.text.clone()),
         clusters: shown.collect(),
         ports: text::format_ports(&service.ports),
         rates,

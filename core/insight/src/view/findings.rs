@@ -1,11 +1,13 @@
 //! The agents' diagnostics for the views. `rialto check` shows the same findings.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rialto_control::liveness::AgentReport;
-use rialto_types::finding::{AgentDiagnostics, Finding, FindingLevel};
+use rialto_types::finding::{AgentDiagnostics, Finding, FindingLevel, FindingOwner};
 use rialto_types::id::{ClusterName, ServiceName};
 
+use super::level::is_connected;
 use super::{FederationView, text};
 use crate::limits;
 
@@ -15,6 +17,21 @@ pub(super) fn failed_subjects(agent: &AgentReport) -> Vec<String> {
     let is_failed = |finding: &Finding| finding.level == FindingLevel::Failed;
     let failed = findings.into_iter().filter(|found| is_failed(found) && !is_about_service(found));
     failed.map(|finding| finding.about).collect()
+}
+
+/// For each service that owns a failed finding of a connected agent, the first one.
+pub(super) fn service_failures(agents: &[AgentReport]) -> BTreeMap<&ServiceName, String> {
+    let mut failures = BTreeMap::new();
+    for agent in agents.iter().filter(|agent| is_connected(&agent.contact)) {
+        let findings = agent.examined.iter().flat_map(|examined| &examined.findings);
+        for finding in findings.filter(|finding| finding.level == FindingLevel::Failed) {
+            if let Some(FindingOwner::Service(service)) = &finding.owner {
+                let text = || format!("{}: {}", agent.cluster, finding.text);
+                failures.entry(service).or_insert_with(text);
+            }
+        }
+    }
+    failures
 }
 
 /// All of an agent's findings, including clock skew, worst first.

@@ -7,7 +7,7 @@ use rialto_types::text::abbreviate;
 use rialto_types::traffic::Rates;
 use rialto_types::view::{Level, LevelCounts};
 
-use super::text;
+use super::{RefusedCallers, text};
 use crate::limits;
 
 /// The health inputs of a service in one cluster.
@@ -17,6 +17,8 @@ pub(super) struct ClusterCell<'a> {
     pub(super) is_exported: bool,
     pub(super) is_drained: bool,
     pub(super) is_agent_connected: bool,
+    /// The agent cannot read the registry that has the service, so its endpoints may have changed.
+    pub(super) is_source_failing: bool,
     pub(super) gateways: GatewayPresence,
     /// Healthy and total endpoints, as the agent last reported them.
     pub(super) endpoints: Option<(u32, u32)>,
@@ -27,7 +29,8 @@ pub(super) struct ClusterCell<'a> {
 impl ClusterCell<'_> {
     pub(super) fn level(&self) -> Level {
         match (self.is_exported, self.is_drained) {
-            (false, _) => Level::Idle,
+            // An edge calls the services of its own cluster without an export.
+            (false, _) => self.calls.error_level().map_or(Level::Idle, |(level, _)| level),
             (true, true) => Level::Draining,
             (true, false) => self.health(),
         }
@@ -42,16 +45,17 @@ impl ClusterCell<'_> {
 
     /// A short description of what is wrong, if anything is.
     pub(super) fn problem(&self) -> Option<String> {
-        let endpoints = if self.is_agent_connected { self.shortfall() } else { None };
+        let endpoints = self.shortfall().filter(|_| self.is_exported && self.is_agent_connected);
         let calls = self.calls.error_level().map(|(_, text)| text);
         let problems: Vec<String> = endpoints.into_iter().chain(calls).collect();
-        (self.is_exported && !problems.is_empty()).then(|| problems.join("; "))
+        (!problems.is_empty()).then(|| problems.join("; "))
     }
 
     /// What keeps callers from some or all of the endpoints.
     fn shortfall(&self) -> Option<String> {
         match self.gateways {
-            GatewayPresence::Connected => shortfall(self.endpoints),
+            GatewayPresence::Connected => shortfall(self.endpoints)
+                .or_else(|| self.is_source_failing.then(|| "its registry cannot be read".into())),
             GatewayPresence::Missing => Some("no gateway".into()),
             GatewayPresence::Unconfirmed => shortfall(self.endpoints)
                 .or_else(|| Some("no gateway is connected to the control plane".into())),
@@ -67,6 +71,7 @@ impl ClusterCell<'_> {
             Some((0, _)) => Level::Failing,
             Some((healthy, total)) if healthy < total => Level::Degraded,
             Some(_) if self.gateways == GatewayPresence::Unconfirmed => Level::Unknown,
+            Some(_) if self.is_source_failing => Level::Unknown,
             Some(_) => Level::Healthy,
         }
     }
@@ -80,9 +85,10 @@ pub(super) struct CallCounts {
 }
 
 impl CallCounts {
+    /// Leaves out refused calls, which would dilute the error rate of the others.
     pub(super) fn from_rates(rates: Option<&Rates>) -> Self {
         let Some(rates) = rates else { return Self::default() };
-        Self { requests: rates.requests, errors: rates.errors }
+        Self { requests: rates.requests.saturating_sub(rates.refused), errors: rates.errors }
     }
 
     pub(super) fn add(&mut self, more: Self) {
@@ -131,20 +137,36 @@ pub(super) fn service_level(
     rates: Option<&Rates>,
 ) -> (Level, String) {
     let (level, text) = level_by_endpoints(cells);
-    if matches!(level, Level::Idle | Level::Failing) {
+    if level == Level::Failing {
         return (level, text);
     }
     if let Some((calls, errors)) =
         CallCounts::from_rates(rates).error_level().or_else(|| cluster_error_level(cells))
     {
         // Unhealthy endpoints may be the cause, so mention them too.
-        let text = if level == Level::Healthy { errors } else { format!("{errors}; {text}") };
+        let is_only = matches!(level, Level::Healthy | Level::Idle);
+        let text = if is_only { errors } else { format!("{errors}; {text}") };
         return (calls, text);
     }
     if !conflicts.is_empty() && level == Level::Healthy {
         return (Level::Degraded, conflicts[0].clone());
     }
     (level, text)
+}
+
+/// Refused callers make a service fail only if it admits nobody else either.
+pub(super) fn refusal_level(refused: &RefusedCallers, rates: Option<&Rates>) -> (Level, String) {
+    let admits_nobody = rates.is_some_and(|rates| rates.requests == rates.refused);
+    let is_failing = refused.has_workload && admits_nobody;
+    (if is_failing { Level::Failing } else { Level::Degraded }, refused.text.clone())
+}
+
+/// Adds a problem to a level and its reason.
+pub(super) fn add_problem(before: (Level, String), problem: (Level, String)) -> (Level, String) {
+    if matches!(before.0, Level::Healthy | Level::Idle) {
+        return problem;
+    }
+    (worse(before.0, problem.0), format!("{}; {}", before.1, problem.1))
 }
 
 /// Describes how many of a service's requests fail, and where. `None` if below the threshold.
@@ -161,7 +183,7 @@ pub(super) fn failing_requests(cells: &[ClusterCell<'_>], rates: Option<&Rates>)
 
 /// Finds a cluster whose error rate is high although the service's overall rate is not.
 fn cluster_error_level(cells: &[ClusterCell<'_>]) -> Option<(Level, String)> {
-    cells.iter().filter(|cell| cell.is_exported).find_map(|cell| {
+    cells.iter().find_map(|cell| {
         let (_, errors) = cell.calls.error_level()?;
         Some((Level::Degraded, format!("{}: {errors}", cell.cluster)))
     })

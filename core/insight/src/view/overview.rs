@@ -3,18 +3,56 @@
 use rialto_control::saturate::millis;
 use rialto_control::state::State;
 use rialto_types::api::HistoryEntry;
+use rialto_types::api::check::{CheckLevel, CheckOutcome};
 use rialto_types::error::Problem;
 use rialto_types::text::abbreviate;
 use rialto_types::traffic::check_window;
-use rialto_types::view::Level;
 use rialto_types::view::clusters::ClusterCard;
-use rialto_types::view::overview::{Overview, OverviewQuery, OverviewTraffic};
+use rialto_types::view::overview::{Attention, Overview, OverviewQuery, OverviewTraffic};
+use rialto_types::view::{Level, Ref};
 
-use super::attention::{has_leader, is_member_connected};
+use super::attention::{has_leader, is_member_connected, item};
 use super::level::{contact_text, is_connected, urgency, worse};
 use super::stats::share;
 use super::{FederationView, LevelHistory, changes, text};
-use crate::limits;
+use crate::{causes, limits};
+
+/// The groups of checks whose subjects the overview judges itself, from newer data.
+const LIVE_GROUPS: [&str; 7] = [
+    "control plane",
+    "clusters",
+    "gateways and DNS proxies",
+    "edge gateways",
+    "inside the clusters",
+    "between the clusters",
+    "services",
+];
+
+/// Adds the problems of `rialto check`, so that the overview is not healthy while, for example, a
+/// route has no backend.
+pub fn add_checks(overview: &mut Overview, problems: Vec<CheckOutcome>, shown_max: usize) {
+    overview.checks = causes::group_checks(problems);
+    overview.checks.truncate(shown_max);
+    let failed = overview.checks.iter().filter(|check| check.level == CheckLevel::Failed);
+    let failed: Vec<_> = failed.filter(|it| !LIVE_GROUPS.contains(&it.group.as_str())).collect();
+    if failed.is_empty() {
+        return;
+    }
+    if urgency(overview.level) < urgency(Level::Degraded) {
+        (overview.level, overview.since, overview.since_ms) = (Level::Degraded, None, None);
+    }
+    let count = text::pluralize(failed.len(), "check fails", "checks fail");
+    overview.sentence += &format!("; {count}");
+    for CheckOutcome { group, text, fix, .. } in failed {
+        let subject = Ref::component("Check", text, None);
+        let found = item(Level::Degraded, subject, group.clone(), text.clone());
+        overview.attention.push(Attention { fix: fix.clone(), ..found });
+    }
+    overview.attention.sort_by_key(|item| std::cmp::Reverse(urgency(item.level)));
+    let omitted = overview.attention.len().saturating_sub(limits::VIEW_ATTENTION_MAX);
+    overview.attention_omitted += rialto_control::saturate::count(omitted);
+    overview.attention.truncate(limits::VIEW_ATTENTION_MAX);
+}
 
 impl FederationView {
     pub fn overview(

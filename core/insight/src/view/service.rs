@@ -24,6 +24,7 @@ use rialto_types::view::{Level, Ref};
 
 use super::access::access_view;
 use super::cluster::unknown_cluster;
+use super::failover::routed_backends;
 use super::faults::fault_lines;
 use super::level::{CallCounts, ClusterCell};
 use super::policies::effective_policies;
@@ -162,6 +163,7 @@ impl FederationView {
                     is_exported: in_cluster.exported,
                     is_drained: cluster_of.is_some_and(|cluster| cluster.is_drained),
                     is_agent_connected: self.is_agent_connected(cluster),
+                    is_source_failing: source_problem.is_some(),
                     // These lines show health checks alone, without gateways and calls.
                     gateways: GatewayPresence::Connected,
                     endpoints: reported.map(|(healthy, total, _)| (healthy, total)),
@@ -231,17 +233,22 @@ impl FederationView {
         entry: Option<&ServiceEntry>,
         caller_clusters: &[ClusterName],
     ) -> FailoverView {
-        let Some(entry) = entry else {
+        let (Some(entry), Some(viewer)) = (entry, caller_clusters.first()) else {
             return FailoverView { policy: None, per_cluster: Vec::new() };
         };
-        // The snapshot has the pinning of one cluster's callers only.
-        let entry = &mut entry.clone();
-        entry.stateful.pinning = state.pinning(&entry.name);
-        let policy = entry.failover.policy.as_ref().map(|name| name.as_str());
+        let backends = routed_backends(snapshot, entry, |name| {
+            let mut entry = self.compile_snapshot(state, viewer, name).services.get(name)?.clone();
+            // The snapshot has the pinning of one cluster's callers only.
+            entry.stateful.pinning = state.pinning(name);
+            Some(entry)
+        });
+        let policy = backends.iter().find_map(|it| it.entry.as_ref()?.failover.policy.as_ref());
+        let policy = policy.map(|name| name.as_str());
         let policy =
             policy.map(|it| changes::object_ref(Kind::FailoverPolicy, &entry.name.namespace, it));
-        let per_cluster =
-            caller_clusters.iter().map(|from| self.failover_order(snapshot, entry, from));
+        let per_cluster = caller_clusters
+            .iter()
+            .map(|from| self.failover_order(snapshot, &entry.name, &backends, from));
         FailoverView { policy, per_cluster: per_cluster.collect() }
     }
 }

@@ -11,8 +11,8 @@ use rialto_types::id::{ClusterName, ServiceName, SpiffeId};
 use rialto_types::snapshot::WeightedBackend;
 use rialto_types::traffic::{LinkRates, Rates, ReportingGap, Series};
 
-use super::Catalog;
 use super::level::CallCounts;
+use super::{Catalog, RefusedCallers};
 use crate::limits;
 
 /// Rates over one time span, grouped as the views need them. An absent key had no traffic; a `None`
@@ -30,6 +30,8 @@ pub struct ViewMetrics {
     pub(crate) remote_rps: BTreeMap<ServiceName, f64>,
     /// By the cluster that served.
     pub(crate) by_cluster: BTreeMap<ClusterName, Option<Rates>>,
+    /// From a [`super::CallerHistory`], which looks further back than the window.
+    pub refused: BTreeMap<ServiceName, RefusedCallers>,
     pub flows: Vec<FlowStats>,
     pub links: Vec<LinkRates>,
     pub gaps: Vec<ReportingGap>,
@@ -88,6 +90,7 @@ impl ViewMetrics {
                 .filter_map(|(service, rates)| Some((service, per_second(rates)?)))
                 .collect(),
             by_cluster: resolve_names(&names.clusters, served),
+            refused: BTreeMap::new(),
             flows: flows.into_rates().map(flow).collect(),
             links: window.links(over),
             gaps: window.gaps().to_vec(),

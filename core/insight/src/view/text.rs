@@ -1,5 +1,6 @@
 //! Formats numbers, ages and lists for display.
 
+use rialto_types::id::SpiffeId;
 use rialto_types::resource::service::ServicePort;
 
 /// `1 service`, `2 services`.
@@ -49,4 +50,12 @@ pub(super) fn format_ports(ports: &[ServicePort]) -> String {
 pub(super) fn has_words(text: &str, search: &str) -> bool {
     let text = text.to_lowercase();
     search.split_whitespace().all(|word| text.contains(&word.to_lowercase()))
+}
+
+pub(super) fn caller_name(identity: Option<&SpiffeId>) -> String {
+    match (identity.and_then(SpiffeId::as_workload), identity) {
+        (Some((namespace, account)), _) => format!("{namespace}/{account}"),
+        (None, Some(identity)) => identity.to_string(),
+        (None, None) => "unknown caller".into(),
+    }
 }

@@ -1,6 +1,7 @@
 //! Which history entries a user sees, and which objects an error may name to them.
 
 use std::borrow::Cow;
+use std::sync::Arc;
 
 use rialto_types::api::{History, HistoryEntry, ObjectChange};
 use rialto_types::id::ServiceName;
@@ -28,6 +29,19 @@ impl Visibility {
 
     /// A history entry as the user sees it; `None` if it is hidden.
     pub fn entry<'a>(&self, entry: &'a HistoryEntry) -> Option<Cow<'a, HistoryEntry>> {
+        let mut entry = self.visible_changes(entry)?;
+        let is_of_cluster = |change: &ObjectChange| change.key.kind == Kind::Cluster;
+        if self.namespaces.is_some() && entry.changes.iter().any(is_of_cluster) {
+            for change in entry.to_mut().changes.iter_mut().filter(|it| is_of_cluster(it)) {
+                for document in change.before.iter_mut().chain(&mut change.after) {
+                    self.redact(Arc::make_mut(document));
+                }
+            }
+        }
+        Some(entry)
+    }
+
+    fn visible_changes<'a>(&self, entry: &'a HistoryEntry) -> Option<Cow<'a, HistoryEntry>> {
         if entry.changes.is_empty() {
             return self.audit_entry(entry);
         }

@@ -1,11 +1,12 @@
 //! Restricts what agents, gateways and DNS proxies report about themselves.
 //!
 //! Their findings and rejections are free text that can name any team's services. A user who may
-//! not read all services learns what fails, but not the text.
+//! not read all services reads the findings that their team owns, none of other teams', and of the
+//! platform's only what fails.
 
 use rialto_control::liveness::{AgentReport, LivenessReport};
 use rialto_types::finding::{AgentDiagnostics, Finding};
-use rialto_types::id::ServiceName;
+use rialto_types::id::Namespace;
 use rialto_types::resource::cluster::SubscriberStatus;
 
 use super::Visibility;
@@ -28,7 +29,7 @@ impl Visibility {
         let visible = subscribers.iter().filter(|part| self.sees_cluster(&part.cluster));
         let restrict = |part: &SubscriberStatus| {
             let refused = part.refused.as_deref().map(|text| self.free_text(text));
-            let gateway = part.gateway.clone().filter(|it| self.sees_services_in(&it.namespace));
+            let gateway = part.gateway.clone().filter(|it| self.reads_services_in(&it.namespace));
             SubscriberStatus { refused, gateway, ..part.clone() }
         };
         visible.map(restrict).collect()
@@ -57,14 +58,23 @@ impl Visibility {
         if self.namespaces.is_none() {
             return Some(finding.clone());
         }
-        let Some(service) = finding.about.strip_prefix("service ") else {
-            return Some(Finding::new(&finding.about, finding.level, HIDDEN));
-        };
-        let service: ServiceName = service.parse().ok()?;
-        self.sees_services_in(&service.namespace).then(|| finding.clone())
+        match owning_namespace(finding) {
+            Some(namespace) => self.reads_services_in(&namespace).then(|| finding.clone()),
+            None => Some(Finding::new(&finding.about, finding.level, HIDDEN)),
+        }
     }
 
     fn free_text(&self, text: &str) -> String {
         if self.namespaces.is_none() { text } else { HIDDEN }.to_owned()
     }
+}
+
+/// Agents of earlier releases set no owner, but name the object in the subject.
+fn owning_namespace(finding: &Finding) -> Option<Namespace> {
+    if let Some(owner) = &finding.owner {
+        return Some(owner.namespace().clone());
+    }
+    let (kind, rest) = finding.about.split_once(' ')?;
+    let namespace = rest.split_once('/')?.0.parse().ok()?;
+    (matches!(kind, "service" | "Gateway") || kind.ends_with("Route")).then_some(namespace)
 }

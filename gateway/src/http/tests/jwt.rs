@@ -367,6 +367,7 @@ async fn redirects_and_unlisted_origins_are_not_fetched_but_reported() {
             assert_eq!(error, Some(TokenError::NoKeys));
             until("a finding", || !keys.findings().is_empty()).await;
             let finding = keys.findings().remove(0);
+            assert_eq!(finding.owner.as_ref().map(|it| it.namespace().as_str()), Some("books"));
             assert_eq!(finding.level, FindingLevel::Failed);
             let text = finding.text;
             assert!(text.contains(&named.origin()) && text.contains(reason), "{text}");

@@ -44,7 +44,7 @@ fn status_shows_the_whole_federation_on_one_screen() {
         gateways and DNS proxies on revision 1.42: 1 of 2
           ! vms gateway gw-1  at 1.40, Silent, last seen 2m14s ago
     "#]]
-    .assert_eq(&render(&status(), Style { colour: false }));
+    .assert_eq(&render(&status(), Some(&health("healthy")), Style { colour: false }));
 }
 
 #[test]
@@ -52,7 +52,7 @@ fn gateways_of_unknown_liveness_are_not_counted_as_dead() {
     let mut status = status();
     status.clusters[0].gateways_live = 0;
     let of_east = |status: &FederationStatus| {
-        let text = render(status, Style { colour: false });
+        let text = render(status, None, Style { colour: false });
         let line = text.lines().find(|line| line.starts_with("east")).expect("a line");
         line.split_whitespace().nth(3).expect("a count").to_owned()
     };
@@ -88,4 +88,20 @@ fn the_transport_is_shown_with_its_reason() {
         render_transports(&many)
     );
     assert_eq!(render_transports(&[]), "");
+}
+
+fn health(level: &str) -> super::Health {
+    let clusters = [json!({"name": "east", "level": level})];
+    let health = json!({"level": level, "sentence": "1 failing of 3", "clusters": clusters});
+    serde_json::from_value(health).expect("an overview")
+}
+
+#[test]
+fn traffic_is_normal_only_in_a_healthy_cluster() {
+    let text = render(&status(), Some(&health("failing")), Style::default());
+    assert!(
+        text.contains("✓    failing\n") && text.contains("! failing: 1 failing of 3"),
+        "{text}"
+    );
+    assert!(render(&status(), None, Style::default()).contains("✓    unknown\n"));
 }

@@ -110,7 +110,11 @@ impl State {
         self.clusters.get(cluster)?.virtual_ips.as_ref()
     }
 
-    fn service_origin(&self, name: &ServiceName, cluster: &ClusterName) -> Option<&ServiceOrigin> {
+    pub fn service_origin(
+        &self,
+        name: &ServiceName,
+        cluster: &ClusterName,
+    ) -> Option<&ServiceOrigin> {
         self.clusters.get(cluster)?.services.get(name)?.service.origin.as_deref()
     }
 
