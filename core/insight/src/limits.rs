@@ -41,6 +41,11 @@ pub(crate) const REVIEW_GRANTORS_MAX: usize = 10;
 pub(crate) const REVIEW_HOLDERS_MAX: usize = 1_000;
 /// Example calls authorized for one service in one answer. A policy with ten rules needs hundreds.
 pub(crate) const REVIEW_CHECKS_PER_SERVICE_MAX: usize = 20_000;
+/// Names compared to find who gains access by one change: about a second of one core. Lifting the
+/// isolation of 2,000 services in a tenant of 100 namespaces fits.
+pub(crate) const GAINS_COMPARISONS_MAX: usize = 150_000_000;
+/// What one decision costs apart from its rules, in compared names.
+pub(crate) const GAINS_DECISION_COST: usize = 20;
 /// Services and groups of callers in one page of the access matrix, about 500 KiB.
 pub(crate) const MATRIX_ROWS_MAX: usize = 100;
 pub(crate) const MATRIX_COLUMNS_MAX: usize = 50;
