@@ -75,7 +75,7 @@ expect "denies nobody" edit_policy "$EAST" rap/web-buyers '{"action": "DENY", "r
 expect "at least 1 items" edit_policy "$EAST" rap/web-buyers '{"rules": [{"from": []}]}'
 expect "at least 1 properties" edit_policy "$EAST" rap/web-buyers '{"rules": [{"from": [{}]}]}'
 expect "exactly one of" edit_policy "$EAST" rtp/web '{"limits": [{"requests": 1, "bytes": 1}]}'
-edit_policy "$EAST" rap/web-buyers '{"rules": [{"to": [{"paths": ["/a//b"]}]}]}' >/dev/null
+edit_policy "$EAST" rap/web-buyers '{"rules": [{"from": [{"everybody": true}], "to": [{"paths": ["/a//b"]}]}]}' >/dev/null
 until_has "Invalid Served Served Served" reasons "$EAST"
 expect "403" fetch "$EAST" guest
 expect "version 1" fetch "$EAST" buyer
