@@ -265,6 +265,10 @@ impl ConfigHandler for DnsProxyState {
         Ok(())
     }
 
+    fn matches_requests(&self) -> bool {
+        false
+    }
+
     async fn apply_table(&self, table: Arc<LocalTable>) {
         self.zone.set_table(table);
     }

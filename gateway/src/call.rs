@@ -23,8 +23,10 @@ use rialto_routing::authorize::{Call, Headers, Operation};
 use rialto_routing::choose::HttpRequest;
 use rialto_routing::failure::refusal::Rejection;
 use rialto_routing::failure::retry::AttemptFailure;
+use rialto_routing::health::EndpointRef;
 use rialto_routing::jwt::BearerToken;
 use rialto_types::error::Code;
+use rialto_types::resource::service::Transport;
 
 use crate::jwt::RequestToken;
 use crate::observe::FlowInfo;
@@ -65,6 +67,13 @@ pub(crate) struct EndpointAttempt<'a> {
     pub(crate) tables: &'a Tables,
     /// `None` at the destination gateway, which never retries a delivered call.
     pub(crate) retry: Option<outbound::RetryContext<'a>>,
+}
+
+impl<'a> EndpointAttempt<'a> {
+    pub(crate) fn endpoint(&self, transport: Transport) -> EndpointRef<'a> {
+        let service = self.flow.as_call().operation.backend;
+        EndpointRef { service, transport, address: self.address }
+    }
 }
 
 /// Why a call is delayed before an attempt.

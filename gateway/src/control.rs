@@ -20,6 +20,7 @@ use futures::FutureExt;
 use futures::future::LocalBoxFuture;
 use prometheus_client::registry::Registry;
 use rialto_gateway_tunnel::quic;
+use rialto_routing::health::shared_addresses;
 use rialto_routing::runtime::Runtime;
 use rialto_types::api::{ExplainRequest, Explanation};
 use rialto_types::edge::{EdgeExplainRequest, EdgeExplanation, EdgeTable};
@@ -388,11 +389,33 @@ impl GatewayControl {
         if let Some(EdgeControl { state, .. }) = &self.edge {
             let reloading = edge::reload_certificates(Arc::clone(state));
             tasks.spawn(reloading.map(|()| "the certificate reloader"));
+        } else {
+            tasks.spawn(control().check_addresses().map(|()| "the check of endpoint addresses"));
         }
         let control = control();
         tasks.spawn(
             async move { control.quotas.run().map(|()| "the global rate limit task").await },
         );
+    }
+
+    /// Reports the endpoints that two workspaces claim.
+    async fn check_addresses(self: Arc<Self>) {
+        let mut checked = None;
+        loop {
+            tokio::time::sleep(limits::ADDRESS_CHECK_INTERVAL).await;
+            let tables = self.workers.request_first(|it| it.shared.tables.with(Tables::clone));
+            let Ok(Tables { snapshot, local, .. }) = tables.await else { continue };
+            let version = (snapshot.revision, local.epoch, local.revision);
+            if checked.replace(version) == Some(version) {
+                continue;
+            }
+            let owners = snapshot.owners.as_ref();
+            let found = owners.and_then(|owners| shared_addresses(&owners.workspaces, &local));
+            if self.metrics.shared_addresses.send_replace(found.clone()) != found {
+                // An error only means that the gateway is stopping.
+                let _ = self.workers.request_first(|worker| worker.update_findings()).await;
+            }
+        }
     }
 
     async fn wait_for_handover(&self, time_max: Duration) {

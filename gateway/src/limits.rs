@@ -228,6 +228,8 @@ pub(crate) const JWKS_REFRESH_INTERVAL: Duration = Duration::from_secs(300);
 pub(crate) const JWKS_RETRY_INTERVAL: Duration = Duration::from_secs(15);
 /// Bytes of a stored key set: the most that the HTTP client accepts.
 pub(crate) const JWKS_FILE_BYTES_MAX: u64 = 1024 * 1024;
+/// How often a gateway looks for endpoints of two workspaces; each look reads all endpoints.
+pub(crate) const ADDRESS_CHECK_INTERVAL: Duration = Duration::from_secs(3);
 /// Failing key sets that a gateway reports, so that its other findings keep their place.
 pub(crate) const JWKS_FINDINGS_MAX: usize = 4;
 /// Total length of the verified tokens whose claims a worker caches: some 4,000 typical tokens.

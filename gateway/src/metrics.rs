@@ -119,6 +119,8 @@ pub struct Metrics {
     pub workers: Arc<WorkerStatsMap>,
     /// Problems that an operator must fix. They are text, so they cannot be metrics.
     pub findings: watch::Sender<Vec<Finding>>,
+    /// One of them, which is computed away from the workers.
+    pub(crate) shared_addresses: watch::Sender<Option<Finding>>,
     pub stray_datagrams: Arc<StrayDatagrams>,
     pub(crate) arrivals: crate::handover::ArrivalFlag,
     pub memory: MemoryBudget,

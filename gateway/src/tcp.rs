@@ -5,8 +5,6 @@
 //! elsewhere without anything having been delivered. The client's bytes wait in the kernel.
 //! `early_data` has the exceptions, which save a round trip on a long path.
 
-use std::net::SocketAddr;
-
 use rialto_gateway_io::socket::configure;
 use rialto_routing::failure::retry::AttemptFailure;
 use rialto_routing::health::EndpointOutcome;
@@ -16,8 +14,8 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use self::copy::TcpRelayError;
-use crate::call::AttemptError;
 use crate::call::outbound::revoked_by_peer;
+use crate::call::{AttemptError, EndpointAttempt};
 use crate::limits;
 use crate::observe::FlowInfo;
 use crate::shared::WorkerState;
@@ -56,17 +54,21 @@ fn record_relay_result(flow: &mut FlowInfo, relayed: RelayResult, client_is_done
 }
 
 /// Connects to an endpoint and reports the result to outlier detection.
-async fn connect(shared: &WorkerState, endpoint: SocketAddr) -> Result<TcpStream, AttemptError> {
-    let connecting = TcpStream::connect(endpoint);
+async fn connect(
+    shared: &WorkerState,
+    attempt: &EndpointAttempt<'_>,
+) -> Result<TcpStream, AttemptError> {
+    let endpoint = attempt.endpoint(Transport::Tcp);
+    let connecting = TcpStream::connect(endpoint.address);
     match timeout(limits::ENDPOINT_CONNECT_TIME_MAX, connecting).await {
         Ok(Ok(stream)) => {
             configure(&stream);
-            shared.health.observe_endpoint(Transport::Tcp, endpoint, EndpointOutcome::Success);
+            shared.health.observe_endpoint(endpoint, EndpointOutcome::Success);
             Ok(stream)
         }
         Ok(Err(_)) | Err(_) => {
             let outcome = EndpointOutcome::ConnectFailure;
-            shared.health.observe_endpoint(Transport::Tcp, endpoint, outcome);
+            shared.health.observe_endpoint(endpoint, outcome);
             Err(AttemptError::new(AttemptFailure::NotConnected, "connect_failed"))
         }
     }

@@ -20,7 +20,7 @@ use rialto_gateway_io::task_pool::TaskPool;
 use rialto_gateway_tunnel::pool::{Authenticate, IdentityError, PeerId, PoolEvent, TunnelPool};
 use rialto_gateway_tunnel::quic::{BindError, TunnelTls};
 use rialto_gateway_tunnel::{ConnectionId, ConnectionLost, ConnectionStats, TunnelEndpoint};
-use rialto_routing::health::{HealthEvent, HealthNotice, PathStats, PeerRef};
+use rialto_routing::health::{EndpointRef, HealthEvent, HealthNotice, PathStats, PeerRef};
 use rialto_types::error::Chain;
 use rialto_types::id::{InstanceId, Role, SpiffeId};
 use rialto_wire::identity::{self, ExpectedPeer, Identity};
@@ -153,11 +153,12 @@ impl Worker {
 
     fn handle_notice(self: &Rc<Self>, notice: HealthNotice) {
         match notice {
-            HealthNotice::EndpointEjected { transport, address, duration } => {
+            HealthNotice::EndpointEjected { service, transport, address, duration } => {
                 self.shared.metrics.ejections.inc();
                 self.summary_due.notify_one();
                 self.group.broadcast(move |other| {
-                    let event = HealthEvent::EjectedElsewhere { transport, address, duration };
+                    let endpoint = EndpointRef { service: &service, transport, address };
+                    let event = HealthEvent::EjectedElsewhere { endpoint, duration };
                     other.shared.health.observe(event);
                     other.summary_due.notify_one();
                 });

@@ -227,6 +227,10 @@ impl ConfigHandler for SnapshotForwarder {
         Ok(())
     }
 
+    fn matches_requests(&self) -> bool {
+        false
+    }
+
     async fn apply_table(&self, _: Arc<LocalTable>) {}
 
     async fn explain(&self, _: ExplainRequest) -> Result<Explanation, Problem> {

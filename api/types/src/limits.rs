@@ -55,11 +55,10 @@ pub const ROUTE_MATCHES_MAX: usize = 64;
 pub const ROUTE_FILTERS_MAX: usize = 16;
 /// Bytes of the name of a session's cookie or header (Gateway API: 128).
 pub const SESSION_NAME_BYTES_MAX: usize = 128;
-/// Regular expressions of one route: each takes up to a millisecond to compile, once a snapshot in
-/// every gateway.
+/// Regular expressions of one route: each takes up to a millisecond to compile in every gateway.
 pub const ROUTE_PATTERNS_MAX: usize = 128;
-/// Bytes of a compiled regular expression: some thousand characters of text. All of one route take
-/// 8 MiB at most.
+/// Bytes of a compiled regular expression: some thousand characters of text. With the reverse
+/// automata, all of one route take about 11 MiB, however many parents it has.
 pub const ROUTE_PATTERN_BYTES_MAX: usize = 64 * 1024;
 /// Bytes of DFA cache that each worker may keep for one regular expression.
 pub const ROUTE_PATTERN_CACHE_BYTES_MAX: usize = 256 * 1024;
@@ -156,8 +155,11 @@ pub const EVENT_ENTRIES_PER_ACTOR_MAX: usize = 100;
 /// Evicted events that the state keeps for the signed audit log: far more than commit while a node
 /// writes one batch of lines.
 pub const EVENT_ENTRIES_EVICTED_MAX: usize = 2_000;
+/// Older changes that all workspaces together keep in reserve: those of 40 busy ones.
+pub const HISTORY_RESERVED_MAX: usize = 2_000;
 /// All entries of the history.
-pub const HISTORY_RETAINED_MAX: usize = HISTORY_ENTRIES_MAX + AUDIT_ENTRIES_MAX + EVENT_ENTRIES_MAX;
+pub const HISTORY_RETAINED_MAX: usize =
+    HISTORY_ENTRIES_MAX + HISTORY_RESERVED_MAX + AUDIT_ENTRIES_MAX + EVENT_ENTRIES_MAX;
 /// Control plane nodes: five are enough, plus two during a replacement.
 pub const MEMBERS_MAX: usize = 7;
 

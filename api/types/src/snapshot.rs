@@ -25,7 +25,7 @@ use crate::resource::naming::HostEntry;
 use crate::resource::policy::{
     AccessAction, AccessOperation, ClaimMatch, IdentityPattern, JwtProvider,
 };
-use crate::resource::route::Patterns;
+use crate::resource::route::PatternCache;
 use crate::resource::service::{self, AppProtocol, ServiceOrigin, ServicePort};
 use crate::resource::stateful::StatefulEntry;
 
@@ -457,6 +457,7 @@ pub struct Snapshot {
     pub traffic: Map<ServiceName, TrafficEntry>,
     pub owners: Option<OwnersEntry>,
     pub hosts: Map<Hostname, HostEntry>,
+    pub patterns: PatternCache,
 }
 
 /// A service's access policies, or the fact that they could not be parsed.
@@ -491,8 +492,8 @@ impl Snapshot {
             }
             SnapshotEntry::Route(mut entry) => {
                 for rule in &mut entry.rules {
-                    rule.patterns =
-                        rule.condition.as_ref().map(Patterns::compile).unwrap_or_default();
+                    let compiled = rule.condition.as_ref().map(|it| self.patterns.compile(it));
+                    rule.patterns = compiled.unwrap_or_default();
                 }
                 self.routes.insert(entry.service.clone(), entry);
             }
@@ -520,6 +521,7 @@ impl Snapshot {
         // No `..`: an unused variable points out a forgotten kind of entry.
         let Self {
             revision: _,
+            patterns: _,
             clusters,
             names,
             services,
@@ -551,6 +553,7 @@ impl Snapshot {
     pub fn entries(&self) -> Vec<SnapshotEntry> {
         let Self {
             revision: _,
+            patterns: _,
             clusters,
             names,
             services,

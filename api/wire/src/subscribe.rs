@@ -52,6 +52,11 @@ pub trait ConfigHandler: Send + Sync + 'static {
 
     async fn apply_table(&self, table: Arc<LocalTable>);
 
+    /// Whether the regular expressions of routes must be compiled.
+    fn matches_requests(&self) -> bool {
+        true
+    }
+
     /// Receives the listeners and routes of an edge's Gateway. Other components get none.
     async fn apply_edge_table(&self, _table: Arc<EdgeTable>) {}
 

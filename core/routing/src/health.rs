@@ -25,6 +25,7 @@ mod outliers;
 mod peer;
 mod responsiveness;
 mod sample;
+mod shared_addresses;
 mod slow_start;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -43,10 +44,11 @@ use crate::outcome::{self, Cause};
 use crate::runtime::Runtime;
 
 pub use check::ActiveHealthCheck;
-pub use outliers::Outliers;
+pub use outliers::{EndpointRef, Outliers};
 pub use peer::GatewayState;
+pub use shared_addresses::shared_addresses;
 
-use outliers::FailureEffect;
+use outliers::{FailureEffect, OutliersByService};
 use peer::PeerCluster;
 use responsiveness::Responsiveness;
 use sample::OutlierSampler;
@@ -55,16 +57,14 @@ use slow_start::SlowStartTracker;
 /// One gateway's view of endpoints and peers.
 #[derive(Debug, Clone, Default)]
 pub struct Health {
-    tcp: Outliers,
-    udp: Outliers,
+    outliers: OutliersByService,
     peers: BTreeMap<ClusterName, PeerCluster>,
     slow_start: SlowStartTracker,
     responsiveness: Responsiveness,
     /// When any cluster last recovered. `None`, the common case, skips all lookups.
     recovered_at: Option<Instant>,
-    /// The endpoints of services with an outlier detection policy. An endpoint of several such
-    /// services uses the first service's policy.
-    samplers: BTreeMap<(Transport, SocketAddr), OutlierSampler>,
+    /// The endpoints of services with an outlier detection policy.
+    samplers: BTreeMap<ServiceName, BTreeMap<(Transport, SocketAddr), OutlierSampler>>,
     /// The calls in flight and latencies, shared by all workers.
     runtime: Runtime,
     notices: VecDeque<HealthNotice>,
@@ -75,15 +75,15 @@ pub struct Health {
 #[derive(Debug, Clone, Copy)]
 pub enum HealthEvent<'a> {
     /// How a request or connection to a local endpoint ended.
-    Endpoint { transport: Transport, address: SocketAddr, outcome: EndpointOutcome },
+    Endpoint { endpoint: EndpointRef<'a>, outcome: EndpointOutcome },
     /// How an attempt at a request ended at a local endpoint. Only what the endpoint caused counts.
-    Call { address: SocketAddr, outcome: outcome::Outcome },
+    Call { endpoint: EndpointRef<'a>, outcome: outcome::Outcome },
     /// A local endpoint started a response after `took`; `now` is when it started.
     Responded { address: SocketAddr, took: Duration },
     /// A latency sample of a local endpoint, for latency-based outlier detection.
-    Latency { address: SocketAddr, took: Duration },
+    Latency { endpoint: EndpointRef<'a>, took: Duration },
     /// Another worker of this gateway has ejected an endpoint for `duration`.
-    EjectedElsewhere { transport: Transport, address: SocketAddr, duration: Duration },
+    EjectedElsewhere { endpoint: EndpointRef<'a>, duration: Duration },
     /// The first connection to a peer gateway is established, or a new one after it started
     /// draining.
     PeerConnected { peer: PeerRef<'a>, path: PathStats },
@@ -145,11 +145,28 @@ impl EndpointOutcome {
 /// A health change to log and count.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum HealthNotice {
-    EndpointEjected { transport: Transport, address: SocketAddr, duration: Duration },
-    EndpointReturned { transport: Transport, address: SocketAddr },
-    PeerUp { cluster: ClusterName, gateway: InstanceId },
-    PeerDown { cluster: ClusterName, gateway: InstanceId },
-    PeerDraining { cluster: ClusterName, gateway: InstanceId },
+    EndpointEjected {
+        service: ServiceName,
+        transport: Transport,
+        address: SocketAddr,
+        duration: Duration,
+    },
+    EndpointReturned {
+        transport: Transport,
+        address: SocketAddr,
+    },
+    PeerUp {
+        cluster: ClusterName,
+        gateway: InstanceId,
+    },
+    PeerDown {
+        cluster: ClusterName,
+        gateway: InstanceId,
+    },
+    PeerDraining {
+        cluster: ClusterName,
+        gateway: InstanceId,
+    },
 }
 
 /// How many endpoints of a service port can serve.
@@ -163,21 +180,19 @@ pub struct HealthCounts {
 impl Health {
     pub fn observe(&mut self, event: HealthEvent<'_>, now: Instant) {
         match event {
-            HealthEvent::Endpoint { transport, address, outcome } => {
-                self.observe_endpoint(transport, address, outcome, now);
+            HealthEvent::Endpoint { endpoint, outcome } => {
+                self.observe_endpoint(endpoint, outcome, now);
             }
-            HealthEvent::Call { address, outcome } => self.observe_call(address, outcome, now),
+            HealthEvent::Call { endpoint, outcome } => self.observe_call(endpoint, outcome, now),
             HealthEvent::Responded { address, took } => {
                 self.responsiveness.record_response(address, took, now)
             }
-            HealthEvent::Latency { address, took } => {
-                self.sample_or_eject(Transport::Tcp, address, now, |sampled| {
-                    sampled.record_latency(took)
-                });
+            HealthEvent::Latency { endpoint, took } => {
+                self.sample_or_eject(endpoint, now, |sampled| sampled.record_latency(took));
             }
-            HealthEvent::EjectedElsewhere { transport, address, duration } => {
-                let endpoints = self.outliers_mut(transport);
-                if let Some(next) = endpoints.apply_ejection(address, duration, now) {
+            HealthEvent::EjectedElsewhere { endpoint, duration } => {
+                let endpoints = self.outliers.of_mut(endpoint);
+                if let Some(next) = endpoints.apply_ejection(endpoint.address, duration, now) {
                     self.wake_at(next);
                 }
             }
@@ -257,10 +272,12 @@ impl Health {
         for (service, entry) in &snapshot.traffic {
             let Some(ejection) = &entry.ejection else { continue };
             let endpoints = table.services.get(service).into_iter().flat_map(|list| &**list);
+            let mut before = before.remove(service).unwrap_or_default();
+            let samplers = self.samplers.entry(service.clone()).or_default();
             for target in endpoints.flat_map(LocalEndpoint::targets) {
                 let existing =
                     before.remove(&target).filter(|existing| existing.rules == ejection.value);
-                self.samplers
+                samplers
                     .entry(target)
                     .or_insert(existing.unwrap_or(OutlierSampler::new(ejection.value)));
             }
@@ -298,11 +315,9 @@ impl Health {
             return;
         }
         let mut notices = Vec::new();
-        for transport in [Transport::Tcp, Transport::Udp] {
-            self.outliers_mut(transport).handle_timeout(now, |address| {
-                notices.push(HealthNotice::EndpointReturned { transport, address });
-            });
-        }
+        self.outliers.handle_timeout(now, |transport, address| {
+            notices.push(HealthNotice::EndpointReturned { transport, address });
+        });
         for (cluster, peer) in &mut self.peers {
             for gateway in peer.expire_gateways(now) {
                 notices.push(HealthNotice::PeerDown { cluster: cluster.clone(), gateway });
@@ -312,7 +327,7 @@ impl Health {
         for notice in notices {
             self.notify(notice);
         }
-        let outliers = [&self.tcp, &self.udp].into_iter().filter_map(Outliers::next_deadline);
+        let outliers = self.outliers.deadlines();
         self.next_timeout =
             outliers.chain(self.peers.values().filter_map(PeerCluster::next_deadline)).min();
     }
@@ -373,12 +388,9 @@ impl Health {
         since.map_or(100, |since| ramp_percent(since, ramp))
     }
 
-    /// The local endpoints that failed recently.
-    pub fn outliers(&self, transport: Transport) -> &Outliers {
-        match transport {
-            Transport::Tcp => &self.tcp,
-            Transport::Udp => &self.udp,
-        }
+    /// A service's local endpoints that failed recently.
+    pub fn outliers(&self, service: &ServiceName, transport: Transport) -> &Outliers {
+        self.outliers.of(service, transport)
     }
 
     /// The health summaries to send to peers, one per exported service port. If a port number is
@@ -403,7 +415,7 @@ impl Health {
             for (transport, port) in tcp.chain(udp.map(|port| (Transport::Udp, port))) {
                 let endpoints = table.services.get(service).map_or(&[][..], |list| &**list);
                 let HealthCounts { usable, total } =
-                    self.count_endpoints(endpoints, transport, port, |_| false, now);
+                    self.count_endpoints(service, endpoints, transport, port, |_| false, now);
                 let service = service.clone();
                 summaries.push(HealthSummary { service, port, healthy: usable, total });
             }
@@ -414,12 +426,14 @@ impl Health {
     /// Counts the local endpoints of a port, except those for which `skip` is true.
     pub(crate) fn count_endpoints(
         &self,
+        service: &ServiceName,
         endpoints: &[LocalEndpoint],
         transport: Transport,
         port: u16,
         skip: impl Fn(SocketAddr) -> bool,
         now: Instant,
     ) -> HealthCounts {
+        let outliers = self.outliers(service, transport);
         let mut counts = HealthCounts::default();
         for endpoint in endpoints {
             let Some(address) = endpoint.target(transport, port) else { continue };
@@ -428,76 +442,69 @@ impl Health {
             }
             counts.total += 1;
             let is_eligible = endpoint.health != EndpointHealth::Unhealthy;
-            let is_ejected = self.outliers(transport).ejected_until(address, now).is_some();
+            let is_ejected = outliers.ejected_until(address, now).is_some();
             counts.usable += u32::from(is_eligible && !is_ejected);
         }
         counts
     }
 
-    fn observe_call(&mut self, address: SocketAddr, outcome: outcome::Outcome, now: Instant) {
+    fn observe_call(&mut self, endpoint: EndpointRef<'_>, outcome: outcome::Outcome, now: Instant) {
         let counted = if let outcome::Outcome::Failed(Cause::NoResponse { waited }) = outcome {
-            self.responsiveness.is_frozen(address, waited, now).then_some(EndpointOutcome::Reset)
+            let is_frozen = self.responsiveness.is_frozen(endpoint.address, waited, now);
+            is_frozen.then_some(EndpointOutcome::Reset)
         } else {
             EndpointOutcome::from_call(outcome)
         };
         if let Some(counted) = counted {
-            self.observe_endpoint(Transport::Tcp, address, counted, now);
+            self.observe_endpoint(endpoint, counted, now);
         }
     }
 
     fn observe_endpoint(
         &mut self,
-        transport: Transport,
-        address: SocketAddr,
+        endpoint: EndpointRef<'_>,
         outcome: EndpointOutcome,
         now: Instant,
     ) {
-        let sampler = self.samplers.get(&(transport, address));
-        let rules = sampler.map_or(OutlierDetection::DEFAULT, |sampler| sampler.rules);
-        if let Some(failed) = self.outliers_mut(transport).observe(address, outcome, &rules, now) {
-            self.handle_failure(transport, address, &failed);
+        let rules = self.sampler(endpoint).map_or(OutlierDetection::DEFAULT, |it| it.rules);
+        if let Some(failed) = self.outliers.observe(endpoint, outcome, &rules, now) {
+            self.handle_failure(endpoint, &failed);
         }
-        self.sample_or_eject(transport, address, now, |sampled| sampled.record_outcome(outcome));
+        self.sample_or_eject(endpoint, now, |sampled| sampled.record_outcome(outcome));
     }
 
     fn sample_or_eject(
         &mut self,
-        transport: Transport,
-        address: SocketAddr,
+        endpoint: EndpointRef<'_>,
         now: Instant,
         is_bad: impl FnOnce(&mut OutlierSampler) -> bool,
     ) {
+        let EndpointRef { service, transport, address } = endpoint;
         // Calls sent before the ejection carry no new information.
-        let is_ejected = self.outliers(transport).ejected_until(address, now).is_some();
-        let Some(sampled) = self.samplers.get_mut(&(transport, address)) else { return };
+        let is_ejected = self.outliers(service, transport).ejected_until(address, now).is_some();
+        let Some(sampled) = self.sampler(endpoint) else { return };
         let rules = sampled.rules;
         if !is_ejected
             && is_bad(sampled)
-            && let Some(failed) = self.outliers_mut(transport).eject(address, &rules, now)
+            && let Some(failed) = self.outliers.of_mut(endpoint).eject(address, &rules, now)
         {
-            self.handle_failure(transport, address, &failed);
+            self.handle_failure(endpoint, &failed);
         }
     }
 
-    fn handle_failure(
-        &mut self,
-        transport: Transport,
-        address: SocketAddr,
-        failed: &FailureEffect,
-    ) {
+    fn handle_failure(&mut self, endpoint: EndpointRef<'_>, failed: &FailureEffect) {
         self.wake_at(failed.deadline);
         let Some(duration) = failed.ejected_for else { return };
-        if let Some(sampled) = self.samplers.get_mut(&(transport, address)) {
+        if let Some(sampled) = self.sampler(endpoint) {
             *sampled = OutlierSampler::new(sampled.rules);
         }
-        self.notify(HealthNotice::EndpointEjected { transport, address, duration });
+        let EndpointRef { service, transport, address } = endpoint;
+        let service = service.clone();
+        self.notify(HealthNotice::EndpointEjected { service, transport, address, duration });
     }
 
-    fn outliers_mut(&mut self, transport: Transport) -> &mut Outliers {
-        match transport {
-            Transport::Tcp => &mut self.tcp,
-            Transport::Udp => &mut self.udp,
-        }
+    fn sampler(&mut self, endpoint: EndpointRef<'_>) -> Option<&mut OutlierSampler> {
+        self.samplers.get_mut(endpoint.service)?.get_mut(&(endpoint.transport, endpoint.address))
     }
 
     fn observe_seen(&mut self, peer: PeerRef<'_>, path: PathStats, now: Instant) {

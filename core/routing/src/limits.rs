@@ -93,7 +93,11 @@ pub(crate) const LATENCY_DECAY_TIME: Duration = Duration::from_secs(10);
 /// The latency assumed for an endpoint that has not responded yet: higher than nearly all real
 /// ones.
 pub(crate) const LATENCY_UNKNOWN: Duration = Duration::from_secs(1);
-/// Failing endpoints that one gateway remembers; beyond that it ejects no new ones.
+/// Endpoints of two workspaces that a finding names; they fit its text.
+pub(crate) const SHARED_ADDRESSES_SHOWN_MAX: usize = 5;
+/// Services whose spent retries a worker remembers, at 60 bytes each: more than a cluster has.
+pub(crate) const RETRYING_SERVICES_MAX: usize = 16_384;
+/// Failing endpoints of one service that a gateway remembers; beyond that it ejects no new ones.
 pub(crate) const OUTLIERS_MAX: usize = 65_536;
 /// A peer's health summary older than this is Unknown: several heartbeats were lost.
 pub(crate) const SUMMARY_AGE_MAX: Duration = Duration::from_secs(5);

@@ -9,6 +9,7 @@ use rialto_routing::detect::{self, UpstreamProtocol};
 use rialto_routing::health::HealthEvent;
 use rialto_routing::outcome::{Cause, Outcome};
 use rialto_types::error::Chain;
+use rialto_types::resource::service::Transport;
 
 use super::alarm::LazyAlarm;
 use super::exchange::{ExchangeError, ExchangeOptions, ProxyRequest, Response};
@@ -101,7 +102,8 @@ impl<'a> EndpointCall<'a> {
         observer.on_end(outcome, now);
         if let Some(took) = flow.timing.response_wait(now) {
             let mut health = shared.health.state.borrow_mut();
-            health.observe(HealthEvent::Latency { address, took }, now);
+            let endpoint = self.attempt.endpoint(Transport::Tcp);
+            health.observe(HealthEvent::Latency { endpoint, took }, now);
             if let Some((_, at)) = flow.timing.response()
                 && !matches!(outcome, Some(Outcome::Failed(Cause::NoResponse { .. })))
             {
@@ -162,7 +164,8 @@ impl<'a> EndpointCall<'a> {
 
     fn report_health(&self, outcome: Outcome) {
         let shared = &self.http.shared;
-        shared.health.observe(HealthEvent::Call { address: self.attempt.address, outcome });
+        let endpoint = self.attempt.endpoint(Transport::Tcp);
+        shared.health.observe(HealthEvent::Call { endpoint, outcome });
         shared.health.dispatch_notices();
     }
 }

@@ -1,12 +1,10 @@
 //! A worker's view of the health of endpoints and peer gateways.
 
 use std::cell::{Cell, RefCell};
-use std::net::SocketAddr;
 use std::time::Instant;
 
 use rialto_gateway_io::clock;
-use rialto_routing::health::{EndpointOutcome, Health, HealthEvent, HealthNotice};
-use rialto_types::resource::service::Transport;
+use rialto_routing::health::{EndpointOutcome, EndpointRef, Health, HealthEvent, HealthNotice};
 
 use crate::limits;
 
@@ -27,13 +25,8 @@ impl HealthTracker {
     }
 
     /// Records the outcome of a request or connection to a local endpoint.
-    pub(crate) fn observe_endpoint(
-        &self,
-        transport: Transport,
-        address: SocketAddr,
-        outcome: EndpointOutcome,
-    ) {
-        self.observe(HealthEvent::Endpoint { transport, address, outcome });
+    pub(crate) fn observe_endpoint(&self, endpoint: EndpointRef<'_>, outcome: EndpointOutcome) {
+        self.observe(HealthEvent::Endpoint { endpoint, outcome });
         self.dispatch_notices();
     }
 

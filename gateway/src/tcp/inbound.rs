@@ -67,7 +67,7 @@ impl CallProtocol for InboundTcp<'_> {
         attempt: &EndpointAttempt<'_>,
     ) -> Result<RelayResult, AttemptError> {
         let Self { shared, send, recv, bytes, .. } = self;
-        let endpoint = self.endpoint.insert(connect(shared, attempt.address).await?);
+        let endpoint = self.endpoint.insert(connect(shared, attempt).await?);
         if let Err(error) = send.write_chunk(OpenResponse::Accepted.encode()).await {
             return Ok(Err(TcpRelayError::Tunnel(error)));
         }

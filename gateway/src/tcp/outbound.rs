@@ -121,7 +121,7 @@ impl CallProtocol for OutboundTcp<'_> {
         attempt: &EndpointAttempt<'_>,
     ) -> Result<Self::Done, AttemptError> {
         let shared = self.shared;
-        let endpoint = connect(shared, attempt.address).await?;
+        let endpoint = connect(shared, attempt).await?;
         if self.may_be_http(Some(ServerStream::Endpoint(&endpoint))).await {
             return Ok(None);
         }

@@ -2,25 +2,26 @@
 //! apart and ICMP errors reach the right flow.
 
 use std::io;
-use std::net::SocketAddr;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use rialto_gateway_io::datagrams::{self, UdpPeer};
 use rialto_routing::failure::retry::AttemptFailure;
-use rialto_routing::health::EndpointOutcome;
+use rialto_routing::health::{EndpointOutcome, EndpointRef};
+use rialto_types::id::ServiceName;
 use rialto_types::resource::service::Transport;
 use tokio::io::Interest;
 use tokio::net::UdpSocket;
 
 use super::relay::{DatagramIo, UdpRelayError};
-use crate::call::AttemptError;
+use crate::call::{AttemptError, EndpointAttempt};
 use crate::shared::WorkerState;
 
 pub(super) struct UdpEndpoint<'a> {
     shared: &'a WorkerState,
     socket: UdpSocket,
     peer: UdpPeer,
+    service: &'a ServiceName,
     has_responded: bool,
 }
 
@@ -28,22 +29,28 @@ impl<'a> UdpEndpoint<'a> {
     /// Connects and immediately sends `first`.
     pub(super) fn connect(
         shared: &'a WorkerState,
-        address: SocketAddr,
+        attempt: &EndpointAttempt<'a>,
         first: &[Bytes],
     ) -> Result<Self, AttemptError> {
-        Self::open(shared, address, first).map_err(|error| {
+        Self::open(shared, attempt.endpoint(Transport::Udp), first).map_err(|error| {
+            let address = attempt.address;
             tracing::debug!(%address, %error, "cannot send datagrams to an endpoint");
             AttemptError::new(AttemptFailure::NotConnected, "connect_failed")
         })
     }
 
-    fn open(shared: &'a WorkerState, address: SocketAddr, first: &[Bytes]) -> io::Result<Self> {
+    fn open(
+        shared: &'a WorkerState,
+        endpoint: EndpointRef<'a>,
+        first: &[Bytes],
+    ) -> io::Result<Self> {
+        let EndpointRef { service, address, .. } = endpoint;
         let socket = datagrams::open(address.ip())?;
         socket.connect(&address.into())?;
         let socket = UdpSocket::from_std(socket.into())?;
         let peer = UdpPeer { address, local_ip: None };
         shared.udp_batcher.send(&socket, peer, first)?;
-        Ok(Self { shared, socket, peer, has_responded: false })
+        Ok(Self { shared, socket, peer, service, has_responded: false })
     }
 
     /// Checks for an ICMP error, which Tokio reports as write readiness. After the endpoint's first
@@ -64,7 +71,9 @@ impl<'a> UdpEndpoint<'a> {
     }
 
     fn report_health(&self, outcome: EndpointOutcome) {
-        self.shared.health.observe_endpoint(Transport::Udp, self.peer.address, outcome);
+        let (service, address) = (self.service, self.peer.address);
+        let endpoint = EndpointRef { service, transport: Transport::Udp, address };
+        self.shared.health.observe_endpoint(endpoint, outcome);
     }
 
     fn report_unreachable(&self, error: io::Error) -> UdpRelayError {

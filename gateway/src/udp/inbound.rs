@@ -61,7 +61,7 @@ impl CallProtocol for InboundUdp<'_> {
         attempt: &EndpointAttempt<'_>,
     ) -> Result<(), AttemptError> {
         let shared = self.shared;
-        let mut endpoint = UdpEndpoint::connect(shared, attempt.address, &self.state.replay)?;
+        let mut endpoint = UdpEndpoint::connect(shared, attempt, &self.state.replay)?;
         if let Some((mut send, recv)) = self.unaccepted.take()
             && send.write_chunk(OpenResponse::Accepted.encode()).await.is_ok()
         {

@@ -105,7 +105,7 @@ impl CallProtocol for OutboundUdp<'_> {
     ) -> Result<(), AttemptError> {
         let shared = self.shared;
         let filter = self.start_filter(attempt.flow, RelayPosition::ClientAndEndpoint);
-        let mut endpoint = UdpEndpoint::connect(shared, attempt.address, &self.state.replay)?;
+        let mut endpoint = UdpEndpoint::connect(shared, attempt, &self.state.replay)?;
         self.state.counter = Some(attempt.flow.traffic_counter(&shared.telemetry.traffic));
         let is_current = || super::is_endpoint_current(shared, attempt);
         let ended =

@@ -110,7 +110,7 @@ impl Worker {
         self.update_findings();
     }
 
-    fn update_findings(&self) {
+    pub(crate) fn update_findings(&self) {
         self.has_stale_findings.set(false);
         if self.is_first() {
             let tables = self.shared.tables.current();
@@ -123,6 +123,7 @@ impl Worker {
             findings.extend(missing_load_finding(unreported));
             findings.extend(self.shared.tokens.keys.findings());
             findings.extend(self.shared.metrics.memory.finding());
+            findings.extend(self.shared.metrics.shared_addresses.borrow().clone());
             self.shared.metrics.set_findings(findings);
         }
     }

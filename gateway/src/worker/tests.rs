@@ -228,17 +228,15 @@ async fn an_endpoint_ejected_by_one_worker_is_avoided_by_all() {
         world.begin();
         let [first, second] = &world.gateways["east"].workers[..] else { panic!("two") };
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 1));
+        let service = &"books/reviews".parse().expect("a service");
+        let endpoint = EndpointRef { service, transport: Transport::Tcp, address };
         let is_out = |worker: &Worker| {
             let now = std::time::Instant::now();
             let health = worker.shared.health.state.borrow();
-            health.outliers(Transport::Tcp).ejected_until(address, now).is_some()
+            health.outliers(service, Transport::Tcp).ejected_until(address, now).is_some()
         };
         while !is_out(first) {
-            first.shared.health.observe_endpoint(
-                Transport::Tcp,
-                address,
-                EndpointOutcome::ConnectFailure,
-            );
+            first.shared.health.observe_endpoint(endpoint, EndpointOutcome::ConnectFailure);
         }
         until("the ejection", || is_out(second)).await;
         assert_eq!(world.gateways["east"].metrics.ejections.get(), 1, "counted once");

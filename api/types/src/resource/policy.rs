@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::format::Format;
-use crate::id::{ClusterName, NamespacePattern, ResourceName, SpiffeId};
+use crate::id::{ClusterName, Hostname, NamespacePattern, ResourceName, SpiffeId};
 use crate::limits;
 use crate::resource::route::{RefGroup, RefKind, check_method, is_normalized_path};
 use crate::resource::spec::{Reference, References, ResourceSpec};
@@ -18,6 +18,7 @@ use crate::resource::validate::{
 mod adaptive;
 mod balancing;
 mod breaker;
+mod budget;
 mod fallback;
 mod fault;
 mod guardrail;
@@ -28,6 +29,7 @@ mod traffic;
 pub use adaptive::{AdaptiveConcurrency, Importance, ImportanceClass};
 pub use balancing::{Algorithm, Capacity, LoadBalancing};
 pub use breaker::{CircuitBreakerSpec, OutlierDetection, RetryBudget};
+pub use budget::WorkspaceBudget;
 pub use fallback::{Fallback, FixedResponse};
 pub use fault::FaultInjection;
 pub use guardrail::{BreakerLimits, GuardrailSpec, TenantIsolation};
@@ -44,6 +46,12 @@ pub struct WorkspaceSpec {
     /// The tenant that owns the workspace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tenant: Option<ResourceName>,
+    /// Changes how much configuration the workspace may have.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub budget: Option<WorkspaceBudget>,
+    /// The hosts of ExternalServices in its namespaces whose calls it may send elsewhere.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub external_hosts: Vec<Hostname>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub description: Option<String>,
 }
@@ -240,10 +248,15 @@ impl fmt::Debug for IdentityPattern {
 
 impl ResourceSpec for WorkspaceSpec {
     fn check(&self) -> Result<(), FieldError> {
+        let hosts = self.external_hosts.len();
+        check_count("spec.externalHosts", hosts, 0, limits::WORKSPACE_NAMESPACES_MAX)?;
         check_count("spec.namespaces", self.namespaces.len(), 0, limits::WORKSPACE_NAMESPACES_MAX)
     }
 
     fn format(&self) -> Format {
+        if self.budget.is_some() || !self.external_hosts.is_empty() {
+            return Format::NINTH;
+        }
         let least = if self.tenant.is_some() { Format::EIGHTH } else { Format::FIRST };
         self.namespaces.iter().map(NamespacePattern::format).fold(least, Format::max)
     }

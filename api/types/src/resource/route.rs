@@ -27,7 +27,7 @@ pub use filter::{
 pub(crate) use filter::{check as check_filters, for_format_4};
 pub use grpc::{GrpcMatch, GrpcMethodMatch, GrpcRouteSpec, GrpcRule};
 pub use mirror::{Fraction, MirrorRef, RequestMirror};
-pub use pattern::Patterns;
+pub use pattern::{PatternCache, Patterns};
 pub use retry::{HttpRetry, HttpTimeouts};
 pub use session::{CookieConfig, CookieLifetime, SessionKind, SessionPersistence};
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use rialto_types::id::{Revision, ServiceName};
 use rialto_types::map::Map;
-use rialto_types::snapshot::{Access, Snapshot};
+use rialto_types::snapshot::{Access, Snapshot, SnapshotEntry};
 
 use crate::grpc::{Delta, Entry, EntryName};
 
@@ -46,6 +46,7 @@ struct AssemblerState {
     snapshot: Snapshot,
     /// By name, why access entries cannot be read.
     unreadable: BTreeMap<String, String>,
+    skips_patterns: bool,
 }
 
 #[derive(Debug)]
@@ -56,16 +57,10 @@ struct PartialDelta {
 }
 
 impl Assembler {
-    /// Starts from the entries persisted on disk.
-    pub fn restore(
-        revision: Revision,
-        entries: Vec<Entry>,
-    ) -> Result<(Self, AssembledSnapshot), DeltaError> {
-        let mut assembly = Self::default();
-        let delta =
-            Delta { revision: Some(revision.into()), entries, removed: Vec::new(), last: true };
-        let assembled = assembly.receive(delta)?.expect("the only part is the last");
-        Ok((assembly, assembled))
+    /// Regular expressions are compiled only for a component that matches requests.
+    pub fn new(matches_requests: bool) -> Self {
+        let current = AssemblerState { skips_patterns: !matches_requests, ..Default::default() };
+        Self { current, pending: None }
     }
 
     pub fn revision(&self) -> Revision {
@@ -141,6 +136,9 @@ impl Assembler {
 impl AssemblerState {
     fn insert(&mut self, entry: &Entry) -> Result<(), DeltaError> {
         match (entry.to_entry(), access_service(&entry.name)) {
+            (Ok(SnapshotEntry::Route(route)), _) if self.skips_patterns => {
+                self.snapshot.routes.insert(route.service.clone(), route);
+            }
             (Ok(decoded), _) => {
                 self.snapshot.insert(decoded);
                 self.unreadable.remove(&entry.name);

@@ -111,8 +111,9 @@ async fn restore(
     let reading = journal.clone();
     let stored =
         tokio::task::spawn_blocking(move || lock(&reading).load()).await.unwrap_or_default();
+    let empty = || Assembler::new(receiver.matches_requests());
     for stored in stored {
-        let Some((assembly, assembled)) = replay(&stored) else { continue };
+        let Some((assembly, assembled)) = replay(&stored, empty()) else { continue };
         let revision = assembly.revision();
         if receiver.apply(Arc::new(assembled.snapshot)).await.is_ok() {
             tracing::info!(%revision, "serving the snapshot persisted on disk");
@@ -123,7 +124,7 @@ async fn restore(
             return assembly;
         }
     }
-    Assembler::default()
+    empty()
 }
 
 fn lock(journal: &Mutex<Journal>) -> MutexGuard<'_, Journal> {
@@ -131,10 +132,12 @@ fn lock(journal: &Mutex<Journal>) -> MutexGuard<'_, Journal> {
 }
 
 /// Rebuilds the snapshot from the base and as many deltas as can be read.
-fn replay(stored: &JournalContents) -> Option<(Assembler, AssembledSnapshot)> {
+fn replay(
+    stored: &JournalContents,
+    mut assembly: Assembler,
+) -> Option<(Assembler, AssembledSnapshot)> {
     let delta = Delta::decode(stored.base.as_slice()).ok()?;
-    let (mut assembly, mut assembled) =
-        Assembler::restore(delta.revision?.into(), delta.entries).ok()?;
+    let mut assembled = assembly.receive(Delta { last: true, ..delta }).ok()??;
     for delta in &stored.deltas {
         let Ok(delta) = Delta::decode(delta.as_slice()) else { break };
         let Ok(Some(next)) = assembly.receive(delta) else { break };

@@ -302,7 +302,7 @@ impl<'a> PickContext<'a, '_> {
     }
 
     pub(super) fn outliers(&self) -> &Outliers {
-        self.health.outliers(self.transport)
+        self.health.outliers(&self.service.name, self.transport)
     }
 
     pub(super) fn is_tried(&self, address: SocketAddr) -> bool {
@@ -355,8 +355,9 @@ impl<'a> PickContext<'a, '_> {
         if *cluster == self.table.cluster {
             let endpoints = self.endpoints;
             let skip = |address| self.is_tried(address);
+            let Self { health, service, transport, port, now, .. } = *self;
             let counts =
-                self.health.count_endpoints(endpoints, self.transport, self.port, skip, self.now);
+                health.count_endpoints(&service.name, endpoints, transport, port, skip, now);
             if counts.usable == 0 && !endpoints.iter().any(|endpoint| self.may_be_tried(endpoint)) {
                 return Err("it has no usable endpoint");
             }

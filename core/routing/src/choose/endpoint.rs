@@ -154,7 +154,7 @@ struct Ejections<'a> {
 
 impl<'a> Ejections<'a> {
     fn of(ctx: &PickContext<'_, 'a>) -> Self {
-        let outliers = ctx.health.outliers(ctx.transport);
+        let outliers = ctx.health.outliers(&ctx.service.name, ctx.transport);
         let now = ctx.now;
         if outliers.is_empty() {
             return Self { outliers, now, sequence_cutoff: u64::MAX };

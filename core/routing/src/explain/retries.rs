@@ -59,10 +59,11 @@ impl RetrySimulation<'_> {
         } else {
             budget::DefaultRetryBudget::empty()
         };
+        let service = "any/any".parse().expect("a valid name");
         let kind = self.http.map_or(RetryKind::Flow, |http| RetryKind::Request {
             is_idempotent: is_idempotent(http.method),
             route: self.route,
-            budget: budget.as_budget(),
+            budget: budget.as_budget(&service),
         });
         let mut retries = Retries::new(kind, 0);
         let peer = PeerId {

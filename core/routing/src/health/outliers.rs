@@ -1,16 +1,72 @@
-//! Outlier detection for the endpoints of one transport. TCP and UDP are tracked separately,
-//! because one may fail on a port where the other works.
+//! Outlier detection for each service and transport. One service's calls and policy never eject
+//! another's endpoint at the same address, and TCP may fail on a port where UDP works.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use rialto_types::id::ServiceName;
 use rialto_types::resource::policy::OutlierDetection;
+use rialto_types::resource::service::Transport;
 
 use super::EndpointOutcome;
 use super::outlier::Outlier;
 use crate::limits;
 
+/// A local endpoint of a service.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct EndpointRef<'a> {
+    pub service: &'a ServiceName,
+    pub transport: Transport,
+    pub address: SocketAddr,
+}
+
+/// Has only the services with a recent failure.
+#[derive(Debug, Clone, Default)]
+pub(super) struct OutliersByService(BTreeMap<ServiceName, BTreeMap<Transport, Outliers>>);
+
+impl OutliersByService {
+    pub(super) fn of(&self, service: &ServiceName, transport: Transport) -> &Outliers {
+        static NONE: Outliers = Outliers { by_address: BTreeMap::new(), ejections: 0 };
+        self.0.get(service).and_then(|it| it.get(&transport)).unwrap_or(&NONE)
+    }
+
+    pub(super) fn of_mut(&mut self, endpoint: EndpointRef<'_>) -> &mut Outliers {
+        self.0.entry(endpoint.service.clone()).or_default().entry(endpoint.transport).or_default()
+    }
+
+    pub(super) fn observe(
+        &mut self,
+        endpoint: EndpointRef<'_>,
+        outcome: EndpointOutcome,
+        rules: &OutlierDetection,
+        now: Instant,
+    ) -> Option<FailureEffect> {
+        let outliers = if outcome == EndpointOutcome::Success {
+            self.0.get_mut(endpoint.service)?.get_mut(&endpoint.transport)?
+        } else {
+            self.of_mut(endpoint)
+        };
+        outliers.observe(endpoint.address, outcome, rules, now)
+    }
+
+    pub(super) fn handle_timeout(
+        &mut self,
+        now: Instant,
+        mut returned: impl FnMut(Transport, SocketAddr),
+    ) {
+        for (transport, outliers) in self.0.values_mut().flatten() {
+            outliers.handle_timeout(now, |address| returned(*transport, address));
+        }
+        self.0.retain(|_, transports| !transports.values().all(Outliers::is_empty));
+    }
+
+    pub(super) fn deadlines(&self) -> impl Iterator<Item = Instant> {
+        self.0.values().flat_map(BTreeMap::values).filter_map(Outliers::next_deadline)
+    }
+}
+
+/// The endpoints of one service and transport that failed recently.
 #[derive(Debug, Clone, Default)]
 pub struct Outliers {
     by_address: BTreeMap<SocketAddr, Outlier>,

@@ -31,32 +31,65 @@ fn unknown_endpoints_are_not_reported_as_zero_endpoints() {
     assert_eq!(reported(&world), []);
 }
 
+const ONE_ADDRESS: &str = "own east
+    endpoint a/mine 10.1.1.1 80=80
+    endpoint b/ledger 10.1.1.1 80=80
+    endpoint c/other-port 10.1.1.1 80=81
+    ejects a/mine errors=1 for=30s";
+
+#[test]
+fn a_service_neither_ejects_nor_sets_the_rules_for_anothers_endpoint() {
+    let ejected_after_error_of = |service: &str| {
+        let script = format!("{ONE_ADDRESS}\noutcome 10.1.1.1:80 5xx of={service}");
+        let World { health, now, .. } = World::from_script(&script);
+        ["a/mine", "b/ledger"].map(|name| {
+            let outliers = health.outliers(&parse(name), Transport::Tcp);
+            outliers.ejected_until(parse("10.1.1.1:80"), now).is_some()
+        })
+    };
+    assert_eq!(ejected_after_error_of("a/mine"), [true, false]);
+    assert_eq!(ejected_after_error_of("b/ledger"), [false, false]);
+}
+
+#[test]
+fn an_address_and_port_of_two_workspaces_is_reported() {
+    let table = World::from_script(ONE_ADDRESS).table;
+    let finding = |owner_of_b: &str| {
+        let owners = [("a", "one"), ("b", owner_of_b)].map(|it| (parse(it.0), parse(it.1)));
+        shared_addresses(&owners.into_iter().collect(), &table)
+    };
+    assert_eq!(finding("one"), None);
+    let text = finding("two").expect("a finding").text;
+    assert!(text.ends_with(": 10.1.1.1:80 (a/mine and b/ledger)"), "{text}");
+}
+
 #[test]
 fn an_ejection_by_another_worker_applies_here_and_counts_toward_the_next() {
     let now = World::new().now;
     let mut health = Health::default();
     let address = parse("10.1.1.1:80");
     let transport = Transport::Tcp;
+    let service = &parse("b/s");
+    let endpoint = EndpointRef { service, transport, address };
     let duration = limits::EJECTION_TIME_DEFAULT;
-    health.observe(HealthEvent::EjectedElsewhere { transport, address, duration }, now);
+    health.observe(HealthEvent::EjectedElsewhere { endpoint, duration }, now);
     // The ejection is reported once, by the worker that observed it.
     assert_eq!(health.poll_notice(), None);
     let until = now + duration;
-    assert_eq!(health.outliers(transport).ejected_until(address, now), Some(until));
+    assert_eq!(health.outliers(service, transport).ejected_until(address, now), Some(until));
     // A late notification does not extend the ejection.
-    health.observe(
-        HealthEvent::EjectedElsewhere { transport, address, duration },
-        now + duration / 2,
-    );
-    assert_eq!(health.outliers(transport).ejected_until(address, now), Some(until));
+    health.observe(HealthEvent::EjectedElsewhere { endpoint, duration }, now + duration / 2);
+    assert_eq!(health.outliers(service, transport).ejected_until(address, now), Some(until));
 
     health.handle_timeout(until);
     assert_eq!(health.poll_notice(), Some(HealthNotice::EndpointReturned { transport, address }));
-    health.observe(
-        HealthEvent::Endpoint { transport, address, outcome: EndpointOutcome::Reset },
-        until,
-    );
-    let ejected = HealthNotice::EndpointEjected { transport, address, duration: 2 * duration };
+    health.observe(HealthEvent::Endpoint { endpoint, outcome: EndpointOutcome::Reset }, until);
+    let ejected = HealthNotice::EndpointEjected {
+        service: service.clone(),
+        transport,
+        address,
+        duration: 2 * duration,
+    };
     assert_eq!(health.poll_notice(), Some(ejected));
 }
 
@@ -106,17 +139,18 @@ proptest! {
             let rtt = Duration::from_millis(wait_ms / 10);
             let path = PathStats { rtt, pto: rtt * 3 };
             let summaries = [HealthSummary { service: parse("b/s"), port: 80, healthy: 1, total: 2 }];
+            let endpoint = EndpointRef { service: &summaries[0].service, transport, address };
             let event = match what {
                 0 => HealthEvent::PeerConnected { peer, path },
                 1 => HealthEvent::PeerSeen { peer, path },
                 2 => HealthEvent::PeerLost { peer },
                 3 => HealthEvent::PeerDraining { peer },
                 4 => HealthEvent::Summaries { cluster: &cluster, summaries: &summaries },
-                5 => HealthEvent::Endpoint { transport, address, outcome: EndpointOutcome::Success },
-                6 => HealthEvent::Endpoint { transport, address, outcome: EndpointOutcome::ServerError },
-                7 => HealthEvent::Endpoint { transport, address, outcome: EndpointOutcome::ConnectFailure },
-                8 => HealthEvent::EjectedElsewhere { transport, address, duration: 2 * rtt },
-                _ => HealthEvent::Endpoint { transport, address, outcome: EndpointOutcome::Reset },
+                5 => HealthEvent::Endpoint { endpoint, outcome: EndpointOutcome::Success },
+                6 => HealthEvent::Endpoint { endpoint, outcome: EndpointOutcome::ServerError },
+                7 => HealthEvent::Endpoint { endpoint, outcome: EndpointOutcome::ConnectFailure },
+                8 => HealthEvent::EjectedElsewhere { endpoint, duration: 2 * rtt },
+                _ => HealthEvent::Endpoint { endpoint, outcome: EndpointOutcome::Reset },
             };
             health.observe(event, now);
             now += Duration::from_millis(wait_ms);

@@ -26,7 +26,7 @@ use rialto_types::snapshot::{
 };
 
 use crate::health::check::ActiveHealthCheck;
-use crate::health::{EndpointOutcome, Health, HealthEvent, PathStats, PeerRef};
+use crate::health::{EndpointOutcome, EndpointRef, Health, HealthEvent, PathStats, PeerRef};
 use crate::limits;
 use crate::runtime::{GatewayView, Runtime};
 use words::Words;
@@ -380,7 +380,8 @@ impl World {
         self.health.observe(event, self.now);
     }
 
-    /// `outcome ADDRESS ok|5xx|refused|reset [times=N] [took=T] [udp]`
+    /// `outcome ADDRESS ok|5xx|refused|reset [times=N] [took=T] [udp] [of=SERVICE]`; by default
+    /// for the first service that has the address.
     fn outcome(&mut self, words: &mut Words<'_>) {
         let transport = if words.flag("udp") { Transport::Udp } else { Transport::Tcp };
         let address = parse(words.next());
@@ -392,11 +393,17 @@ impl World {
             other => panic!("`{other}` is no outcome"),
         };
         let took = words.option("took").map(duration);
+        let listing = self.table.services.iter().find(|(_, endpoints)| {
+            endpoints.iter().flat_map(|it| it.targets()).any(|target| target.1 == address)
+        });
+        let service = words.option("of").map(parse).or(listing.map(|it| it.0.clone()));
+        let service = &service.unwrap_or_else(|| parse("b/unlisted"));
+        let endpoint = EndpointRef { service, transport, address };
         for _ in 0..words.option("times").map_or(1, parse) {
             if let Some(took) = took {
-                self.health.observe(HealthEvent::Latency { address, took }, self.now);
+                self.health.observe(HealthEvent::Latency { endpoint, took }, self.now);
             }
-            self.health.observe(HealthEvent::Endpoint { transport, address, outcome }, self.now);
+            self.health.observe(HealthEvent::Endpoint { endpoint, outcome }, self.now);
         }
     }
 }

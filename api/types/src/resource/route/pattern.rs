@@ -3,12 +3,13 @@
 //! As in Envoy, an expression must match the whole value and runs in linear time. Classes such as
 //! `\d` and `\w` are ASCII-only, like paths and headers.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use regex::bytes::{Regex, RegexBuilder};
 
 use super::{HeaderMatch, HttpMatch, HttpRule, PathMatch, PathMatchKind, ValueMatchKind};
 use crate::limits;
+use crate::map::Map;
 use crate::resource::validate::{FieldError, invalid};
 
 /// The compiled regular expressions of one match. They are derived from the match, so `PartialEq`
@@ -27,28 +28,57 @@ impl Eq for Patterns {}
 /// `None` stands where the match has no regular expression.
 #[derive(Debug, Clone)]
 struct Compiled {
-    path: Option<Regex>,
-    headers: Vec<Option<Regex>>,
-    query_params: Vec<Option<Regex>>,
+    path: Option<Arc<Regex>>,
+    headers: Vec<Option<Arc<Regex>>>,
+    query_params: Vec<Option<Arc<Regex>>>,
+}
+
+/// Compiles each expression once for all rules and revisions that use it. Ignored by `PartialEq`.
+#[derive(Debug, Clone, Default)]
+pub struct PatternCache {
+    compiled: Map<String, Weak<Regex>>,
+    /// The entries that were in use when the others were last dropped.
+    used: usize,
+}
+
+impl PartialEq for PatternCache {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+impl PatternCache {
+    pub fn compile(&mut self, condition: &HttpMatch) -> Patterns {
+        if !condition.has_pattern() {
+            return Patterns::default();
+        }
+        let mut values = |conditions: &[HeaderMatch]| {
+            conditions.iter().map(|it| it.is_pattern().then(|| self.get(&it.value))?).collect()
+        };
+        let (headers, query_params) = (values(&condition.headers), values(&condition.query_params));
+        let path = condition.path.as_ref().filter(|path| path.is_pattern());
+        let path = path.and_then(|path| self.get(&path.value));
+        Patterns(Some(Arc::new(Compiled { path, headers, query_params })))
+    }
+
+    fn get(&mut self, text: &str) -> Option<Arc<Regex>> {
+        if let Some(shared) = self.compiled.get(text).and_then(Weak::upgrade) {
+            return Some(shared);
+        }
+        if self.compiled.len() > 2 * self.used {
+            self.compiled = self.compiled.filtered(|_, regex| regex.strong_count() > 0);
+            self.used = self.compiled.len();
+        }
+        let regex = Arc::new(compile_anchored(text).ok()?);
+        self.compiled.insert(text.into(), Arc::downgrade(&regex));
+        Some(regex)
+    }
 }
 
 impl Patterns {
-    /// Compiles the regular expressions of `condition`.
+    /// Compiles the regular expressions of `condition`, and shares them with no other.
     pub fn compile(condition: &HttpMatch) -> Self {
-        let values = |conditions: &[HeaderMatch]| {
-            let of = |it: &HeaderMatch| {
-                it.is_pattern().then(|| compile_anchored(&it.value).ok()).flatten()
-            };
-            conditions.iter().map(of).collect()
-        };
-        let path = condition.path.as_ref().filter(|path| path.is_pattern());
-        Self(condition.has_pattern().then(|| {
-            Arc::new(Compiled {
-                path: path.and_then(|path| compile_anchored(&path.value).ok()),
-                headers: values(&condition.headers),
-                query_params: values(&condition.query_params),
-            })
-        }))
+        PatternCache::default().compile(condition)
     }
 
     pub fn matches_path(&self, path: &[u8]) -> bool {
@@ -68,7 +98,7 @@ impl Patterns {
 }
 
 /// An expression that failed to compile despite validation matches nothing.
-fn is_match(pattern: Option<&Regex>, value: &[u8]) -> bool {
+fn is_match(pattern: Option<&Arc<Regex>>, value: &[u8]) -> bool {
     pattern.is_some_and(|pattern| pattern.is_match(value))
 }
 
@@ -133,7 +163,7 @@ impl HttpMatch {
         self.pattern_count() > 0
     }
 
-    fn pattern_count(&self) -> usize {
+    pub fn pattern_count(&self) -> usize {
         let of_path = self.path.iter().filter(|path| path.is_pattern()).count();
         let values = self.headers.iter().chain(&self.query_params);
         of_path + values.filter(|value| value.is_pattern()).count()

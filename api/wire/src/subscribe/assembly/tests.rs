@@ -84,3 +84,18 @@ fn chunks_of_two_revisions_do_not_mix() {
     assembly.receive(part(5, vec![names()], &[], false)).expect("taken");
     assert!(matches!(assembly.receive(part(6, vec![], &[], true)), Err(DeltaError::Mixed { .. })));
 }
+
+#[test]
+fn only_a_component_that_matches_requests_compiles_expressions() {
+    let condition = serde_json::json!({"path": {"type": "RegularExpression", "value": "/a+"}});
+    let rule =
+        serde_json::json!({"source": "", "http": true, "condition": condition, "backends": []});
+    let route = serde_json::json!({"route": {"service": "a/web", "rules": [rule]}});
+    let route: SnapshotEntry = serde_json::from_value(route).expect("an entry");
+    for matches_requests in [true, false] {
+        let mut state = Assembler::new(matches_requests).current;
+        state.insert(&delta_entry(&route)).expect("readable");
+        let rule = &state.snapshot.routes.values().next().expect("a route").rules[0];
+        assert_eq!(rule.patterns.matches_path(b"/aa"), matches_requests);
+    }
+}

@@ -18,7 +18,7 @@ fn served(format: &str) -> (Revision, AssembledSnapshot) {
     Table::decode(table.as_slice()).expect("a table").to_table().expect("of a form that is known");
     let kept = Journal::new(&dir, "snapshot").load().remove(0);
     let whole = Delta::decode(kept.base.as_slice()).expect("a snapshot").revision;
-    (whole.expect("stated").into(), replay(&kept).expect("a snapshot").1)
+    (whole.expect("stated").into(), replay(&kept, Assembler::default()).expect("a snapshot").1)
 }
 
 /// The entry names, below the revisions of the full document without and with its deltas.

@@ -120,7 +120,7 @@ impl Truth<'_> {
             let ejected = self
                 .world
                 .health
-                .outliers(Transport::Tcp)
+                .outliers(&parse("b/s"), Transport::Tcp)
                 .ejected_until(address(*at), self.world.now);
             *health != "unhealthy" && ejected.is_none() && !self.is_tried(*at)
         });

@@ -22,6 +22,7 @@ fn run(line: &str) -> String {
     let world = World::from_script(&format!(
         r#"treat b/s {{"retryBudget":{{"policy":"p","says":{{"burst":{burst}}}}}}}"#
     ));
+    let service = parse("b/s");
     let common = budget::DefaultRetryBudget::per_worker(1);
     let route: Option<HttpRetry> =
         option("retry=").map(|json| serde_json::from_str(json).expect("a retry"));
@@ -32,7 +33,7 @@ fn run(line: &str) -> String {
         method => RetryKind::Request {
             is_idempotent: method == "GET",
             route: route.as_ref(),
-            budget: common.for_service(world.view(), &parse("b/s")),
+            budget: common.for_service(world.view(), &service),
         },
     };
     let mut retries = Retries::new(kind, 7);

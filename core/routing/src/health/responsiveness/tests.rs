@@ -1,7 +1,7 @@
 use rialto_types::resource::service::Transport;
 
 use super::*;
-use crate::health::HealthEvent;
+use crate::health::{EndpointRef, HealthEvent};
 use crate::outcome::{Cause, Outcome};
 use crate::testing::world::{World, parse};
 
@@ -10,6 +10,8 @@ use crate::testing::world::{World, parse};
 fn is_ejected(latency_ms: Option<u64>, waited_ms: u64, serves_others: bool) -> bool {
     let World { mut health, mut now, .. } = World::new();
     let address = parse("10.0.0.1:80");
+    let service = &parse("b/s");
+    let endpoint = EndpointRef { service, transport: Transport::Tcp, address };
     let response =
         latency_ms.map(|ms| HealthEvent::Responded { address, took: Duration::from_millis(ms) });
     response.into_iter().for_each(|event| health.observe(event, now));
@@ -18,8 +20,8 @@ fn is_ejected(latency_ms: Option<u64>, waited_ms: u64, serves_others: bool) -> b
         now += waited;
         response.into_iter().filter(|_| serves_others).for_each(|event| health.observe(event, now));
         let outcome = Outcome::Failed(Cause::NoResponse { waited });
-        health.observe(HealthEvent::Call { address, outcome }, now);
-        health.outliers(Transport::Tcp).ejected_until(address, now).is_some()
+        health.observe(HealthEvent::Call { endpoint, outcome }, now);
+        health.outliers(service, Transport::Tcp).ejected_until(address, now).is_some()
     })
 }
 

@@ -40,3 +40,15 @@ fn an_invalid_or_oversized_pattern_is_rejected_with_the_reason() {
     let long = format!("/({})/[a-z0-9-]{{1,64}}", vec!["reviews"; 64].join("|"));
     assert_eq!(check("f", &long), Ok(()));
 }
+
+#[test]
+fn rules_share_an_expression_and_unused_ones_are_dropped() {
+    let mut cache = PatternCache::default();
+    let mut compile = |text: &str| {
+        cache.compile(&of_path(text)).0.and_then(|it| it.path.clone()).expect("compiled")
+    };
+    let first = compile("/v[0-9]+");
+    (0..100).for_each(|number| drop(compile(&format!("/{number}+"))));
+    assert!(Arc::ptr_eq(&first, &compile("/v[0-9]+")));
+    assert!(cache.compiled.len() <= 3);
+}

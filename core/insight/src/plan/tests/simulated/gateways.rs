@@ -111,7 +111,7 @@ impl Gateways {
     ) -> Result<(ServiceName, ClusterName), Code> {
         let World { snapshot, table, health, .. } = &self.worlds[&caller.cluster];
         let budget = DefaultRetryBudget::per_worker(1);
-        let budget = budget.as_budget();
+        let budget = budget.as_budget(service);
         let mut retries =
             Retries::new(RetryKind::Request { is_idempotent: true, route: None, budget }, draw);
         let call = |backend| {
