@@ -115,7 +115,7 @@ impl Sessions {
             self.node.read_barrier().await?;
         }
         let session = claims.to_session(&self.node);
-        Ok(self.revalidate(claims.user(), Some(&session)).await.map(|user| (user, session)))
+        Ok(self.revalidate(claims.user(), Some(&session)).await?.map(|user| (user, session)))
     }
 
     /// The user as they are now; `None` if their token or session has ended. A node without
@@ -124,14 +124,16 @@ impl Sessions {
         &self,
         user: &UserInfo,
         session: Option<&BrowserSession>,
-    ) -> Option<UserInfo> {
+    ) -> Result<Option<UserInfo>, Problem> {
         let current = || current_user(&self.node.store.read(), user, session, now());
-        let known = current()?;
-        let Some(session) = session.filter(|_| user.token_name().is_none()) else {
-            return Some(known);
+        let known = current();
+        let Some(session) = session.filter(|_| known.is_some() && user.token_name().is_none())
+        else {
+            return Ok(known);
         };
-        self.refresher.as_ref()?.ensure_fresh(&session_id(&session.csrf)).await;
-        current()
+        let Some(refresher) = &self.refresher else { return Ok(None) };
+        refresher.ensure_fresh(&session_id(&session.csrf)).await?;
+        Ok(current())
     }
 
     /// Checks the proof of a sign-in. The error has the precise reason, for the audit log.
@@ -145,7 +147,7 @@ impl Sessions {
             }
         };
         let (user, session) = caller.ok_or_else(invalid_proof)?;
-        let user = self.revalidate(&user, session.as_ref()).await.ok_or_else(invalid_proof)?;
+        let user = self.revalidate(&user, session.as_ref()).await?.ok_or_else(invalid_proof)?;
         Ok((user, session))
     }
 }
@@ -172,7 +174,11 @@ impl SessionApi for Sessions {
         &self,
         sealed: &str,
     ) -> Result<Option<(UserInfo, BrowserSession)>, Problem> {
-        self.resume(sealed, Purpose::Cookie).await
+        match self.resume(sealed, Purpose::Cookie).await {
+            // A browser with a suspended session must still reach the sign-in page.
+            Err(problem) if problem.code == Code::Unauthenticated => Ok(None),
+            resumed => resumed,
+        }
     }
 
     async fn sign_in(&self, proof: &SignIn, from: IpAddr) -> Result<NewSession, Problem> {
@@ -243,7 +249,7 @@ impl SessionApi for Sessions {
                 // A slow identity provider must not delay the effect of a sign-out.
                 let refreshed = async {
                     ticks.tick().await;
-                    self.revalidate(user, session).await
+                    self.revalidate(user, session).await.ok().flatten()
                 };
                 tokio::select! {
                     biased;

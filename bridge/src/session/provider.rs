@@ -20,6 +20,7 @@ use oauth2::{
 };
 use rialto_routing::oidc::{self, ClaimError, ClaimMapping, Claims, Expected};
 use rialto_types::finding::Finding;
+use rialto_types::id::Timestamp;
 use rialto_types::rbac::UserInfo;
 use rialto_wire::identity::now;
 use rialto_wire::text_file;
@@ -110,6 +111,30 @@ pub(super) enum DeviceProgress {
 pub(super) struct RefreshGrant {
     pub(super) subject: String,
     pub(super) refresh_token: RefreshToken,
+    /// When the provider last vouched for the user. Earlier releases ignore and drop it.
+    confirmed_at: Option<Timestamp>,
+    /// Set while refreshes fail.
+    suspended_from: Option<Timestamp>,
+}
+
+impl RefreshGrant {
+    fn new(subject: String, refresh_token: RefreshToken) -> Self {
+        Self { subject, refresh_token, confirmed_at: Some(now()), suspended_from: None }
+    }
+
+    /// Records how a refresh ended. Only a success postpones a suspension.
+    pub(super) fn record(&mut self, failure: Option<&ProviderError>, now: Timestamp) {
+        // The node that confirmed it may have a clock that is ahead.
+        let confirmed =
+            self.confirmed_at.filter(|it| failure.is_some() && *it < now).unwrap_or(now);
+        let from = failure.map(|error| confirmed.plus(error.grace()));
+        self.confirmed_at = Some(confirmed);
+        self.suspended_from = from.map(|from| from.min(self.suspended_from.unwrap_or(from)));
+    }
+
+    pub(super) fn is_suspended(&self, now: Timestamp) -> bool {
+        self.suspended_from.is_some_and(|from| from <= now)
+    }
 }
 
 type OAuthClient<HasAuthUrl = EndpointSet, HasTokenUrl = EndpointSet> = oauth2::Client<
@@ -248,7 +273,7 @@ impl Provider {
         let subject = oidc::subject(&claims)?.to_owned();
         let user = self.user(claims, tokens).await?;
         let refresh_token = tokens.refresh_token().cloned().ok_or(ProviderError::NoRefreshToken)?;
-        Ok((user, RefreshGrant { subject, refresh_token }))
+        Ok((user, RefreshGrant::new(subject, refresh_token)))
     }
 
     /// Verifies the tokens of a refresh, which need not include an ID token.

@@ -1,17 +1,17 @@
 //! Keeps the groups of OpenID Connect sessions current, and ends those that the provider rejects.
 //!
 //! Each node asks the provider about a session when the session is used there and the node's own
-//! last attempt is older than `refreshInterval`. Only monotonic clocks are compared, so the nodes'
-//! clocks may differ. The session's lock in the replicated state lets one node at a time use the
-//! refresh token.
+//! last attempt is older than `refreshInterval`. The session's lock in the replicated state lets
+//! one node at a time use the refresh token. A session whose refreshes keep failing is suspended.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use rialto_control::state::access::oidc::{OidcSession, OidcSessionChange};
 use rialto_control::state::command::Action;
-use rialto_types::error::Problem;
+use rialto_types::error::{Code, Problem};
 use rialto_types::rbac::UserInfo;
+use rialto_wire::identity::now;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 
@@ -41,11 +41,20 @@ impl Refresher {
     }
 
     /// Returns when the session's stored groups are recent, or when the provider has failed to
-    /// confirm them in time.
-    pub(super) async fn ensure_fresh(self: &Arc<Self>, id: &str) {
+    /// confirm them in time. Fails if it has not confirmed them for too long.
+    pub(super) async fn ensure_fresh(self: &Arc<Self>, id: &str) -> Result<(), Problem> {
         let attempt = self.current_attempt(id);
         let deadline = attempt.started + limits::OIDC_REFRESH_WAIT;
         let _ = timeout_at(deadline, attempt.finished.cancelled()).await;
+        let grant: Option<RefreshGrant> = self
+            .stored(id)
+            .and_then(|session| unseal(&self.node, &session.sealed_grant, Purpose::RefreshToken));
+        if grant.is_some_and(|grant| grant.is_suspended(now())) {
+            let text = "the session is suspended until the identity provider confirms the user";
+            let hint = "sign in again, or use a token while the provider is down";
+            return Err(Problem::new(Code::Unauthenticated, text).with_hint(hint));
+        }
+        Ok(())
     }
 
     /// Asks the provider to revoke the refresh token of a session that was signed out. A slow
@@ -84,7 +93,7 @@ impl Refresher {
         tokio::spawn(async move {
             let _finished = finished.drop_guard();
             if let Err(error) = refresher.refresh(&id).await {
-                tracing::warn!(%error, "cannot refresh a session; it keeps its groups");
+                tracing::warn!(%error, "cannot refresh a session");
             }
         });
         attempt
@@ -107,6 +116,7 @@ impl Refresher {
             }
             Err(error) => (None, Some(error)),
         };
+        grant.record(failure.as_ref(), now());
         let sealed = Some(seal(&self.node, &grant, Purpose::RefreshToken)?);
         let unlock = OidcSessionChange::Unlock { lock: own_lock, grant: sealed, groups };
         self.commit_with_retries(self.node.actor(), None, action(id, unlock)).await?;

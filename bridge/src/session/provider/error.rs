@@ -1,6 +1,7 @@
 //! Why the identity provider did not vouch for a user.
 
 use std::fmt::Display;
+use std::time::Duration;
 
 use oauth2::{ErrorResponseType, RequestTokenError, StandardErrorResponse};
 use rialto_routing::oidc::ClaimError;
@@ -12,10 +13,18 @@ use crate::limits;
 const CLIENT_HINT: &str =
     "the provider rejects Rialto's credentials; check `oidc.clientSecretFile` and `oidc.clientId`";
 
+/// Providers differ in the code for a revoked token, so every other code is a refusal of the user.
+const NOT_ABOUT_THE_USER: [&str; 4] =
+    ["invalid_client", "server_error", "slow_down", "temporarily_unavailable"];
+
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum ProviderError {
     #[error("the identity provider cannot be used: {0}")]
     Unavailable(String),
+    /// The token endpoint responds, but with status 500 or without an OAuth error. Dex does so for
+    /// a user who was deleted upstream.
+    #[error("the identity provider cannot be used: {0}")]
+    Failed(String),
     /// An OAuth error response (RFC 6749, 5.2).
     #[error("the identity provider refused with `{code}`{}", suffix(.description))]
     Refused { code: String, description: String },
@@ -41,17 +50,24 @@ impl ProviderError {
     /// or a key that is not published yet says nothing about the user.
     pub(crate) fn ends_session(&self) -> bool {
         match self {
-            Self::Refused { code, .. } => code == "invalid_grant" || code == "access_denied",
+            Self::Refused { code, .. } => !NOT_ABOUT_THE_USER.contains(&code.as_str()),
             Self::IdToken(_) | Self::Claims(_) | Self::NoRefreshToken => true,
-            Self::Unavailable(_) | Self::UnknownKey => false,
+            Self::Unavailable(_) | Self::Failed(_) | Self::UnknownKey => false,
         }
+    }
+
+    /// How long after its last confirmation a session still works, if a refresh fails this way.
+    pub(crate) fn grace(&self) -> Duration {
+        let may_be_refusal = matches!(self, Self::Failed(_))
+            || matches!(self, Self::Refused { code, .. } if code == "server_error");
+        if may_be_refusal { limits::OIDC_UNCONFIRMED_MAX } else { limits::OIDC_OUTAGE_MAX }
     }
 
     /// The warning for `rialto check`, unless the error concerns only one user.
     pub(crate) fn finding(&self) -> Option<Finding> {
         let fix = if self.is_invalid_client() {
             CLIENT_HINT
-        } else if matches!(self, Self::Unavailable(_)) {
+        } else if matches!(self, Self::Unavailable(_) | Self::Failed(_)) {
             "check the provider and `oidc`; the next sign-in or refresh that works clears this"
         } else {
             return None;
@@ -88,9 +104,9 @@ impl From<ProviderError> for Problem {
             return Problem::new(Code::ProviderUnavailable, error.to_string())
                 .with_hint(CLIENT_HINT);
         }
-        if let ProviderError::Unavailable(_) = error {
+        if let ProviderError::Unavailable(_) | ProviderError::Failed(_) = error {
             return Problem::new(Code::ProviderUnavailable, error.to_string())
-                .with_hint("try again later; existing sessions and tokens keep working");
+                .with_hint("try again later; tokens keep working");
         }
         Problem::new(Code::Unauthenticated, error.to_string())
     }

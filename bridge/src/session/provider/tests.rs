@@ -207,10 +207,12 @@ async fn a_provider_with_another_issuer_or_a_plain_endpoint_is_not_used() {
 async fn only_a_verdict_on_the_user_ends_a_session() {
     let fixture = Fixture::start().await;
     let Fixture { provider, responses, .. } = &fixture;
-    let mut grant =
-        RefreshGrant { subject: "1".into(), refresh_token: RefreshToken::new("old".into()) };
+    let mut grant = RefreshGrant::new("1".into(), RefreshToken::new("old".into()));
     for (status, body, ends_session) in [
         (400, json!({ "error": "invalid_grant" }), true),
+        (400, json!({ "error": "invalid_request" }), true),
+        (400, json!({ "error": "interaction_required" }), true),
+        (400, json!({ "error": "temporarily_unavailable" }), false),
         (401, json!({ "error": "invalid_client" }), false),
         (503, json!({ "error": "invalid_grant" }), false),
         (200, json!("maintenance"), false),
@@ -259,7 +261,7 @@ async fn a_device_poll_sends_one_request_and_reports_its_result() {
 async fn a_broken_provider_is_a_finding_until_it_responds_to_a_grant() {
     let fixture = Fixture::start().await;
     let refresh_token = RefreshToken::new("old".into());
-    let mut grant = RefreshGrant { subject: "1".into(), refresh_token };
+    let mut grant = RefreshGrant::new("1".into(), refresh_token);
     for (status, body, expected) in [
         (503, json!({}), Some("check the provider")),
         (200, tokens(None), None),
@@ -284,7 +286,7 @@ async fn a_refresh_token_is_revoked_only_at_a_published_https_endpoint() {
         fixture.responses.set(DISCOVERY, 200, metadata);
         fixture.responses.set("/revoke", 200, json!({}));
         let refresh_token = RefreshToken::new("old".into());
-        let grant = RefreshGrant { subject: "1".into(), refresh_token };
+        let grant = RefreshGrant::new("1".into(), refresh_token);
         assert_eq!(fixture.provider.revoke(grant).await.is_ok(), is_ok);
         assert_eq!(fixture.responses.count("/revoke"), 0);
     }
@@ -302,4 +304,27 @@ fn a_wrong_client_secret_names_its_setting() {
 fn the_lock_outlasts_a_slow_refresh() {
     let requests = limits::OIDC_REQUEST_TIMEOUT * 3 + limits::OIDC_REFRESH_REQUEST_TIMEOUT;
     assert!([requests, limits::OIDC_REFRESH_TIMEOUT, limits::OIDC_LOCK_TTL].is_sorted());
+}
+
+#[tokio::test]
+async fn an_unconfirmed_session_is_suspended_until_a_refresh_succeeds() {
+    let fixture = Fixture::start().await;
+    let at = |seconds: u64| Timestamp { unix_ms: seconds * 1_000 };
+    for (status, body, seconds) in [
+        (500, json!({ "error": "invalid_request" }), 45),
+        (400, json!({ "error": "server_error" }), 45),
+        (403, json!("forbidden"), 45),
+        (503, json!("maintenance"), 3_600),
+        (401, json!({ "error": "invalid_client" }), 3_600),
+    ] {
+        let mut grant = RefreshGrant::new("1".into(), RefreshToken::new("old".into()));
+        grant.record(None, at(0));
+        fixture.responses.set("/token", status, body);
+        let error = fixture.provider.refresh(&mut grant).await.expect_err("no tokens");
+        grant.record(Some(&error), at(30));
+        grant.record(Some(&ProviderError::Unavailable("down".into())), at(40));
+        assert!(!grant.is_suspended(at(seconds - 1)) && grant.is_suspended(at(seconds)), "{error}");
+        grant.record(None, at(seconds));
+        assert!(!grant.is_suspended(at(2 * seconds)));
+    }
 }

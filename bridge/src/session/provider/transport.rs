@@ -56,10 +56,22 @@ impl ProviderTransport {
 
     async fn send(&self, request: HttpRequest) -> Result<HttpResponse, ProviderError> {
         let url = request.uri().to_string();
+        let is_oauth = request.method() == "POST";
         let response =
             web::fetch(request.map(Into::into), self.ca_file.clone(), self.timeout).await;
         let response = response.map_err(|error| unavailable(&url, Chain(&error)))?;
         let status = response.status();
+        let has_code = || {
+            serde_json::from_slice::<Claims>(response.body())
+                .is_ok_and(|body| body.get("error").is_some_and(serde_json::Value::is_string))
+        };
+        let is_unexplained = matches!(status.as_u16(), 400 | 401 | 403) && !has_code();
+        if is_oauth && (is_unexplained || status == StatusCode::INTERNAL_SERVER_ERROR) {
+            return Err(ProviderError::Failed(format!(
+                "{url}: {}",
+                web::FetchError::Status(status)
+            )));
+        }
         if status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS {
             return Err(unavailable(&url, web::FetchError::Status(status)));
         }
