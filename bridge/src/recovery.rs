@@ -13,8 +13,10 @@ use rialto_control::state::command::{Action, Command, Restore};
 use rialto_control::state::trust::Member;
 use rialto_control::state::{State, codec};
 use rialto_rest::secret::TokenSecret;
+use rialto_types::api::Precondition;
 use rialto_types::api::backup::Backup;
 use rialto_types::id::{InstanceId, Revision, Timestamp};
+use rialto_types::object::{Key, Kind, Spec};
 use rialto_types::resource::cluster::bridge_trust_domain;
 use rialto_wire::digest::{hex, sha256};
 use rialto_wire::identity::file;
@@ -41,6 +43,17 @@ pub struct RecoveryResult {
     pub old_log: Option<PathBuf>,
     /// Whether the previous release can no longer read the state as a result.
     pub finishes_upgrade: bool,
+    /// The API tokens and join tokens that were valid in the restored state.
+    pub tokens: Vec<Key>,
+}
+
+/// What a restore does with the backup's credentials, which may have been revoked since.
+#[derive(Debug, Clone, Copy)]
+pub enum Credentials<'a> {
+    /// They work again, except for the admin token if another one is given.
+    Keep(Option<&'a TokenSecret>),
+    /// Only this admin token works.
+    Replace(&'a TokenSecret),
 }
 
 /// Creates a backup. Returns `None` before the federation is bootstrapped.
@@ -84,11 +97,11 @@ fn decode_backup(backup: &Backup) -> anyhow::Result<(State, SealKey)> {
 }
 
 /// Restores a backup into the empty data directory of a first node, which then starts normally.
-/// `token` replaces the backup's admin token. New revisions are later than `after`.
+/// New revisions are later than `after`.
 pub fn restore(
     config: &Config,
     backup: &Backup,
-    token: Option<&TokenSecret>,
+    credentials: Credentials<'_>,
     after: Revision,
     now: Timestamp,
 ) -> anyhow::Result<RecoveryResult> {
@@ -104,7 +117,15 @@ pub fn restore(
     let mut end = LogEnd { index: state.applied_index(), term: 1 };
     let why = "restored from a backup";
     let result = start_new_epoch(&mut state, member, end, (next_epoch(after, now), now), why);
-    if let Some(token) = token {
+    if let Credentials::Replace(_) = credentials {
+        for key in &result.tokens {
+            let action = Action::Delete { key: key.clone(), precondition: Precondition::None };
+            end.index += 1;
+            let applied = state.apply(end.index + 1, command(&result.member, action, now, why));
+            applied.outcome.with_context(|| format!("cannot revoke {key}"))?;
+        }
+    }
+    if let Credentials::Keep(Some(token)) | Credentials::Replace(token) = credentials {
         if let Some(path) = &config.admin_token_file {
             // The token file is often next to the data, in a directory that a new machine lacks.
             std::fs::create_dir_all(&config.data)
@@ -190,7 +211,18 @@ fn start_new_epoch(
         removed_members: lost,
         old_log: None,
         finishes_upgrade: state.agreed_format() > agreed,
+        tokens: valid_tokens(state, now),
     }
+}
+
+fn valid_tokens(state: &State, now: Timestamp) -> Vec<Key> {
+    let all = state.resources(Kind::ApiToken).chain(state.resources(Kind::JoinToken));
+    let valid = all.filter(|token| {
+        matches!(&token.spec, Spec::ApiToken(it) if it.expires_at > now)
+            || matches!(&token.spec, Spec::JoinToken(it)
+                if it.expires_at > now && it.used_at.is_none())
+    });
+    valid.map(|token| token.key()).collect()
 }
 
 fn command(by: &Member, action: Action, now: Timestamp, why: &str) -> Command {

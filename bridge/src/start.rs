@@ -69,9 +69,13 @@ pub(crate) async fn prepare(config: &Config) -> anyhow::Result<PreparedNode> {
     let Some(file) = &config.restore_from else { return prepare_bootstrap(config) };
     let token = config.given_token_file.as_deref().map(TokenSecret::read).transpose()?;
     let backup = recovery::read_backup(file)?;
-    let restored = recovery::restore(config, &backup, token.as_ref(), Revision::default(), now())?;
+    let credentials = recovery::Credentials::Keep(token.as_ref());
+    let restored = recovery::restore(config, &backup, credentials, Revision::default(), now())?;
     let revision = restored.last_revision;
     tracing::info!(file = %file.display(), %revision, "restored from a backup");
+    for token in &restored.tokens {
+        tracing::warn!(%token, "this token works again, even if it was revoked after the backup");
+    }
     resume(config, &path)
 }
 

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use rialto_types::format::Format;
-use rialto_types::id::Revision;
+use rialto_types::id::{ClusterName, Revision, ServiceName};
+use rialto_types::snapshot::SnapshotEntry;
 use rialto_wire::grpc::{Delta, Entry, EntryName};
 
 use super::{EncodedEntry, Entries, PublishedSnapshot};
@@ -22,6 +23,10 @@ pub struct DeltaCursor {
     sent_revision: Option<Revision>,
     /// The newest deltas to which the subscriber has not responded.
     in_flight: VecDeque<Revision>,
+    /// The subscriber's cluster, while it keeps the services that a restore has lost.
+    keeping_for: Option<ClusterName>,
+    /// The entries of those services, which it has and the snapshot lacks.
+    kept: Vec<String>,
 }
 
 #[derive(Debug)]
@@ -53,7 +58,8 @@ impl DeltaCursor {
         if self.sent_revision == Some(revision) || revision < self.revision {
             return Vec::new();
         }
-        let (missing, removed) = self.baseline.diff(&published.entries, self.reader_format);
+        let (missing, mut removed) = self.baseline.diff(&published.entries, self.reader_format);
+        self.withhold_removals(published, &mut removed);
         self.baseline = DeltaBaseline::Sent(published.entries.clone());
         self.sent_revision = Some(revision);
         self.revision = revision;
@@ -66,6 +72,41 @@ impl DeltaCursor {
             }
         }
         split_delta(revision, missing, removed)
+    }
+
+    /// Lets the subscriber keep the services that it has and the first snapshot lacks, because a
+    /// cluster that has not reported since a restore may export them.
+    pub(crate) fn keep_lost_services(&mut self, cluster: ClusterName) {
+        self.keeping_for = Some(cluster);
+    }
+
+    pub(crate) fn keeps_lost_services(&self) -> bool {
+        self.keeping_for.is_some()
+    }
+
+    /// The next delta removes them, even if the revision stays the same.
+    pub(crate) fn drop_lost_services(&mut self) {
+        self.keeping_for = None;
+        self.sent_revision.take_if(|_| !self.kept.is_empty());
+    }
+
+    /// A service of the subscriber's own cluster is never kept: its gateways authorize the calls.
+    fn withhold_removals(&mut self, published: &PublishedSnapshot, removed: &mut Vec<String>) {
+        let is_published = |name: &str| published.entries.get(name).is_some();
+        let mut kept = std::mem::take(&mut self.kept);
+        kept.retain(|name| !is_published(name));
+        if self.sent_revision.is_none() {
+            kept.append(removed);
+        }
+        let is_lost = |name: &str| {
+            let own = self.keeping_for.as_ref()?;
+            let service: ServiceName = name.split_once('/')?.1.parse().ok()?;
+            let (holders, _) = published.compilation.state().clusters_and_definition(&service);
+            let is_known = holders.iter().any(|(it, export)| *it == own || export.is_some());
+            Some(!is_known && !is_published(&SnapshotEntry::service_entry_name(&service)))
+        };
+        removed.extend(kept.extract_if(.., |name| is_lost(name) != Some(true)));
+        self.kept = kept;
     }
 
     /// Whether the subscriber should get another delta now. One that is slower than the changes

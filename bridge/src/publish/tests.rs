@@ -170,3 +170,17 @@ fn an_older_subscriber_is_not_sent_changes_that_only_affect_newer_formats() {
     };
     assert_eq!((sent(Format::CURRENT), sent(Format::FIRST)), (1, 0));
 }
+
+#[test]
+fn a_service_that_a_restore_lost_is_kept_with_its_policies_until_all_agents_have_reported() {
+    let have = ["access/shop/pay", "cluster/gone", "service/shop/pay"]
+        .map(|name| rialto_wire::grpc::EntryName { name: name.into(), hash: "old".into() });
+    let mut cursor = DeltaCursor::new(Format::CURRENT, Revision::new(1, 1), have.into());
+    cursor.keep_lost_services("east".parse().expect("valid"));
+    assert_eq!(cursor.advance(&published(2, vec![]))[0].removed, ["cluster/gone"]);
+    let later = published(3, vec![cluster("east", "a")]);
+    let delta = &cursor.advance(&later)[0];
+    assert_eq!((delta.entries.len(), delta.removed.len()), (1, 0), "other changes are delivered");
+    cursor.drop_lost_services();
+    assert_eq!(cursor.advance(&later)[0].removed, ["access/shop/pay", "service/shop/pay"]);
+}

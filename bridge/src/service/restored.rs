@@ -1,7 +1,7 @@
 //! Handles a subscriber whose snapshot predates a restore, and so has data that the state lost.
 
 use rialto_control::state::command::{Action, Command};
-use rialto_types::id::{ClusterName, Revision, Role};
+use rialto_types::id::{ClusterName, Revision, Role, Timestamp};
 use rialto_types::resource::cluster::ContactState;
 use rialto_wire::identity::now;
 use tokio::time::{sleep, timeout};
@@ -35,6 +35,23 @@ pub(super) async fn reconcile_after_restore(
     if timeout(limits::RESTORE_HOLD_MAX, catching_up).await.is_err() {
         tracing::warn!(%cluster, "not every agent has reported since the restore; continuing");
     }
+}
+
+/// Whether an agent may still have services that a restore has lost.
+pub(super) fn is_recently_restored(node: &Node) -> bool {
+    // The epoch of a restore is its time in seconds.
+    let epoch = node.store.read().revision().epoch;
+    let restored = Timestamp { unix_ms: epoch.saturating_mul(1_000) };
+    restored.age(now()) < limits::RESTORE_KEEP_MAX
+}
+
+/// Returns when no report is awaited any longer.
+pub(super) async fn all_reported(node: &Node) {
+    while is_recently_restored(node) && !agents_reconnected(node).await {
+        sleep(limits::HEARTBEAT_INTERVAL).await;
+    }
+    // The last agent is connected, and its report may be large.
+    sleep(limits::CONNECT_TIMEOUT).await;
 }
 
 /// Adopts the subscriber's addresses. Returns `false` if the call should be retried.

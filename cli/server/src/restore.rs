@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Context as _;
 use nix::unistd::{User, geteuid, setgid, setgroups, setuid};
 use rialto_bridge::Config;
-use rialto_bridge::recovery::{self, RecoveryResult};
+use rialto_bridge::recovery::{self, Credentials, RecoveryResult};
 use rialto_client::confirm::ConfirmOptions;
 use rialto_client::failure::CliError;
 use rialto_client::{machine, print};
@@ -40,7 +40,8 @@ pub enum RestoreCommand {
         /// Verify the backup and describe it, without writing anything
         #[arg(long)]
         check: bool,
-        /// Revoke the backup's admin token; print a new one and write it to `adminTokenFile`
+        /// Revoke the backup's tokens and sessions; print a new admin token and write it to
+        /// `adminTokenFile`
         #[arg(long, conflicts_with = "check")]
         new_token: bool,
         #[command(flatten)]
@@ -95,15 +96,20 @@ fn restore(
         return Ok(format!("federation {federation} at revision {revision}, {age} ago: intact\n"));
     };
     let token = new_token.then(|| TokenSecret::admin_token(rand::random()));
-    let restored =
-        recovery::restore(&load_as_node_user(config)?, &backup, token.as_ref(), after, now())?;
-    let token = match &token {
-        Some(token) => format!("the admin token, shown once: {}", token.reveal()),
-        None => "the admin token is the one from the time of the backup, even if it was replaced \
-             since; for a new one, empty `data` and restore with `--new-token`"
-            .to_owned(),
+    let credentials = token.as_ref().map_or(Credentials::Keep(None), Credentials::Replace);
+    let config = load_as_node_user(config)?;
+    let restored = recovery::restore(&config, &backup, credentials, after, now())?;
+    let mut list = "  the backup's admin token, and the sessions of that time\n".to_owned();
+    list.extend(restored.tokens.iter().map(|key| format!("  {key}\n")));
+    let credentials = match &token {
+        Some(token) => format!("revoked:\n{list}the admin token, shown once: {}", token.reveal()),
+        None => format!(
+            "these work again, even if they were revoked after the backup:\n{list}to revoke them \
+             all, empty `data` and restore with `--new-token`"
+        ),
     };
-    Ok(format!("{}{token}\n", summary(&restored)))
+    let grants = "clusters and role bindings that were deleted after the backup are back";
+    Ok(format!("{}{grants}\n{credentials}\n", summary(&restored)))
 }
 
 fn recover(config: &Path, after: Revision, consent: ConfirmOptions) -> anyhow::Result<String> {
@@ -140,8 +146,9 @@ fn load_as_node_user(config_path: &Path) -> anyhow::Result<Config> {
 }
 
 fn summary(restored: &RecoveryResult) -> String {
-    let RecoveryResult { member, last_revision, removed_members, old_log, finishes_upgrade } =
-        restored;
+    let RecoveryResult {
+        member, last_revision, removed_members, old_log, finishes_upgrade, ..
+    } = restored;
     let mut text = format!(
         "{} is the only control plane node, with all changes up to revision {last_revision}\n",
         member.name

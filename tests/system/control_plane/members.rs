@@ -157,6 +157,9 @@ fn a_control_plane_is_restored_from_a_backup() {
 #[test]
 fn a_backup_is_restored_without_its_original_admin_token() {
     let first = Bridge::start();
+    let token = first.stdout_of(&["token", "create", "ci", "--role=viewer", "--scope=federation"]);
+    let as_ci = format!("Authorization: Bearer {}\r\n", token.trim());
+    assert_eq!(first.raw("GET", "/api/v1/workspaces", &as_ci, b"").status, 200);
     let dir = tempfile::tempdir().expect("a folder");
     let file = dir.path().join("backup");
     let config = dir.path().join("bridge.yaml");
@@ -164,8 +167,12 @@ fn a_backup_is_restored_without_its_original_admin_token() {
     let settings =
         json!({ "data": dir.path().join("data"), "adminTokenFile": dir.path().join("token") });
     std::fs::write(&config, settings.to_string()).expect("the folder takes a file");
+    let kept = stdout_of(&["restore", text(&file), "--config", text(&config)]);
+    assert!(kept.contains("these work again") && kept.contains("  ApiToken ci\n"), "{kept}");
+    std::fs::remove_dir_all(dir.path().join("data")).expect("the restore made it");
     let restored = stdout_of(&["restore", text(&file), "--config", text(&config), "--new-token"]);
     let anew = Bridge::run(dir, json!({}));
+    assert_eq!(anew.raw("GET", "/api/v1/workspaces", &as_ci, b"").status, 401);
     assert_eq!(restored.split_whitespace().last(), Some(anew.token.as_str()));
     assert_eq!(anew.put(SHOP, "", &workspace("shop", "books")).status, 201);
     assert_eq!(anew.raw("GET", SHOP, &first.authorization(), b"").status, 401);

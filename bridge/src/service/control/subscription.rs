@@ -27,7 +27,7 @@ use crate::mutex::lock;
 use crate::node::Node;
 use crate::publish::{DeltaCursor, Publisher};
 use crate::quota::NodeQuotas;
-use crate::service::restored::reconcile_after_restore;
+use crate::service::restored::{all_reported, is_recently_restored, reconcile_after_restore};
 use crate::traffic::{PushError, TrafficStore};
 
 type ExplainCall = (Bytes, oneshot::Sender<ExplainAnswer>);
@@ -110,7 +110,10 @@ impl Subscription {
         // Start at the subscriber's revision: it would reject an older snapshot from a lagging
         // node.
         let current = hello.revision.unwrap_or_default().into();
-        let cursor = DeltaCursor::new(hello.format.into(), current, hello.have);
+        let mut cursor = DeltaCursor::new(hello.format.into(), current, hello.have);
+        if is_recently_restored(&self.node) {
+            cursor.keep_lost_services(self.key.cluster.clone());
+        }
         let stream = self.node.liveness.lock().subscriber_opened(self.key.clone(), Instant::now());
         let version = hello.version;
         let format = hello.format.into();
@@ -151,7 +154,7 @@ impl Subscription {
         stream: StreamId,
         ready: impl Future<Output = ()>,
     ) -> Result<Infallible, StreamEnded> {
-        let mut ready = pin!(ready);
+        let (mut ready, mut reported) = (pin!(ready), pin!(all_reported(&self.node)));
         let mut is_ready = false;
         let mut published = self.subscribers.publisher.subscribe(&self.key.cluster);
         published.mark_changed();
@@ -176,6 +179,10 @@ impl Subscription {
                     }
                 }
                 () = &mut ready, if !is_ready => is_ready = true,
+                () = &mut reported, if is_ready && cursor.keeps_lost_services() => {
+                    cursor.drop_lost_services();
+                    published.mark_changed();
+                }
                 changed = published.changed(), if is_ready && cursor.has_room() => {
                     changed.map_err(|_| StreamEnded::Unpublished)?;
                     let current = published.borrow_and_update().clone();
