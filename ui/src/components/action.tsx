@@ -9,11 +9,13 @@ import { convergence, undo } from '../api/actions';
 import { problemFromError } from '../api/request';
 import type { Problem } from '../api/views';
 import { Command } from './command';
+import { type AccessGain, AccessGains } from './gains';
 import { Note, ProblemNote } from './panel';
 import { Prose } from './prose';
 
 export interface Preview {
   command?: string | null;
+  gains?: AccessGain[];
   warnings?: string[];
   revision: string;
 }
@@ -83,6 +85,7 @@ export function ActionDialog<T extends Preview>({
             {children}
             <section aria-label="What will happen" aria-busy={!isCurrent} className="stack preview">
               <h3>What will happen</h3>
+              <AccessGains gains={dryRun.data?.gains} />
               {describe(dryRun.data)}
               {(dryRun.data?.warnings ?? []).map((warning) => (
                 <Note key={warning} level="degraded" title={warning} />

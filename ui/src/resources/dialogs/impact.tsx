@@ -110,13 +110,22 @@ export function ImpactView({ impact }: { impact: Impact }) {
   );
 }
 
+/** Green only for a prediction without limits, by which nobody gains access. */
+function verdictOf({ disruptive, moves, caveats, gains = [] }: Impact) {
+  if (disruptive) return ['failing', 'This would disrupt traffic'] as const;
+  if (caveats.some(({ kind }) => kind === 'incomplete'))
+    return ['degraded', 'Calls may fail: part of the effect could not be predicted'] as const;
+  if (caveats.some(({ kind }) => kind !== 'truncated'))
+    return ['unknown', 'No failure was found, within these limits'] as const;
+  if (gains.length > 0) return ['idle', 'No call is predicted to fail'] as const;
+  return moves.length > 0
+    ? (['healthy', 'Traffic moves, and no call is predicted to fail'] as const)
+    : (['idle', 'No effect on the observed traffic is predicted'] as const);
+}
+
 function Verdict({ impact }: { impact: Impact }) {
-  const { disruptive, moves, caveats, services, overMs } = impact;
-  const [level, title] = disruptive
-    ? (['failing', 'This would disrupt traffic'] as const)
-    : moves.length > 0
-      ? (['healthy', 'Traffic moves, and no call is predicted to fail'] as const)
-      : (['idle', 'No effect on the observed traffic is predicted'] as const);
+  const { caveats, services, overMs } = impact;
+  const [level, title] = verdictOf(impact);
   return (
     <Note level={level} title={title}>
       {services > 0 && <p className="small">Based on the traffic of the last {age(overMs)}.</p>}

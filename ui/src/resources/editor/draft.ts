@@ -8,6 +8,7 @@ import type { ResourceKind } from '../kinds';
 import { writeObject } from '../objects';
 import type { FieldIssue } from '../schema';
 import { type Path, isRecord, parsePath, setIn, textAt } from '../value';
+import { emptySelectors } from './selectors';
 import { parseYaml, toYaml } from './yaml-text';
 
 /** What keeps a value from being sent at all: the fields that make up its address. */
@@ -52,7 +53,10 @@ export function useDraft(
   const { value, errors } = useMemo(() => parseYaml(text), [text]);
   const refusal = checked?.text === text ? checked.refusal : undefined;
   const blocking = useMemo(
-    () => (errors.length > 0 ? [] : identityIssues(kind, value, before)),
+    () =>
+      errors.length > 0
+        ? []
+        : [...identityIssues(kind, value, before), ...emptySelectors(kind.name, value, before)],
     [kind, value, errors, before],
   );
   const issues = useMemo(() => {

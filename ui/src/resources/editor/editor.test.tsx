@@ -49,7 +49,15 @@ function edit(initial: Document, stored?: Document, refusal?: object, restored?:
     if (refusal) return refuse(422, refusal);
     const body: unknown = await request.json();
     if (!search.includes('dryRun')) writes.push({ query: search, condition, body });
-    return Response.json({ outcome: 'changed', revision: '1.9', before: stored, after: body });
+    const gain = { service: 'books/reviews', callers: 'every caller', requests: 'GET' };
+    const gains = JSON.stringify(body).includes('everybody') ? [gain] : [];
+    return Response.json({
+      outcome: 'changed',
+      gains,
+      revision: '1.9',
+      before: stored,
+      after: body,
+    });
   });
   render(
     <MantineProvider>
@@ -225,4 +233,40 @@ test('an edit of one weight and the order keeps the other weights, also one of 0
 test('clearing the last weight removes the weights', async () => {
   const act = () => userEvent.clear(screen.getByLabelText('Weight of east'));
   await expectEdit('FailoverPolicy', { weights: { east: 9 } }, act, {});
+});
+
+const policy = (from: object, resourceVersion?: string): Document => ({
+  apiVersion: 'rialto.dev/v1alpha1',
+  kind: 'AccessPolicy',
+  metadata: { namespace: 'books', name: 'reviews', resourceVersion },
+  spec: {
+    targetRefs: [{ ...SERVICE_REF, name: 'reviews' }],
+    action: 'ALLOW',
+    rules: [{ from: [from], to: [{ methods: ['GET'] }] }],
+  },
+});
+const CLOSED = policy({ identities: ['spiffe://*/ns/books/sa/web'] }, '1.4');
+
+test.each([
+  ['the last caller', () => press('Remove caller 1')],
+  ['the last operation', () => press('Remove operation 1')],
+  ['the last identity', () => userEvent.clear(screen.getByLabelText('Identities'))],
+  ['the last method', () => userEvent.clear(screen.getByLabelText('Methods'))],
+  ['a value in a new caller', () => press('Add caller')],
+])('a rule without %s cannot be saved', async (_, change) => {
+  edit(CLOSED, CLOSED);
+  await change();
+  await press('Review…');
+  within(await screen.findByLabelText('Problems')).getByText(/is empty|Name a caller/);
+  expect(screen.queryByRole('dialog')).toBeNull();
+});
+
+test('everybody is an explicit choice, and the review says who gains access', async () => {
+  const writes = edit(CLOSED, CLOSED);
+  await press('Remove caller 1');
+  await press('Match everybody');
+  await press('Review…');
+  await within(await screen.findByRole('dialog')).findByText('every caller');
+  await press('Save');
+  await waitFor(() => expect(writes[0]?.body).toEqual(policy({ everybody: true })));
 });

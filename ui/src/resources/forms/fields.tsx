@@ -4,7 +4,7 @@ import { Button, NativeSelect, TextInput } from '@mantine/core';
 import { type ReactNode, createContext, useContext, useId, useRef, useState } from 'react';
 import { SUGGESTIONS_MAX } from '../limits';
 import type { FieldIssue, ObjectSchema } from '../schema';
-import { type Path, formatPath, listAt, startsWith, textAt } from '../value';
+import { type Path, formatPath, getIn, listAt, startsWith, textAt } from '../value';
 
 export interface FormState {
   value: unknown;
@@ -103,17 +103,48 @@ function splitWords(text: string): string[] {
   return text.split(/[\s,]+/).filter((word) => word !== '');
 }
 
+interface SelectorProps {
+  /**
+   * For a list that matches everything if it is left out. Emptying it keeps it, and offers a button
+   * with this label.
+   */
+  matchAll?: string;
+}
+
+function isEmptied(value: unknown, path: Path): boolean {
+  const list = getIn(value, path);
+  return Array.isArray(list) && list.length === 0;
+}
+
+function MatchAll({ path, label, as }: { path: Path; label?: string; as?: unknown }) {
+  const { value, set } = useForm();
+  if (!label || !isEmptied(value, path)) return null;
+  return (
+    <div>
+      <Button variant="default" size="compact-xs" onClick={() => set(path, as)}>
+        {label}
+      </Button>
+    </div>
+  );
+}
+
 /** A list of words, separated by commas, with a button for each suggestion. */
-export function WordsField({ options = [], ...field }: FieldProps & { options?: string[] }) {
+export function WordsField({
+  options = [],
+  matchAll,
+  ...field
+}: FieldProps & SelectorProps & { options?: string[] }) {
   const { value, set } = useForm();
   const [typed, setTyped] = useState('');
   const words = listAt(value, field.path).map(String);
-  const setWords = (next: string[]) => set(field.path, next.length > 0 ? next : undefined);
+  const setWords = (next: string[]) =>
+    set(field.path, next.length > 0 || matchAll ? next : undefined);
   const unused = options.filter((option) => !words.includes(option)).slice(0, SUGGESTIONS_MAX);
   return (
     <div className="stack">
       <TextInput
         {...useInputProps(field)}
+        placeholder={isEmptied(value, field.path) ? 'None' : field.placeholder}
         // The typed text keeps a trailing comma, which the list does not have.
         value={splitWords(typed).join() === words.join() ? typed : words.join(', ')}
         autoComplete="off"
@@ -124,6 +155,7 @@ export function WordsField({ options = [], ...field }: FieldProps & { options?: 
           setWords(splitWords(text));
         }}
       />
+      <MatchAll path={field.path} label={matchAll} />
       {unused.length > 0 && (
         <div className="chips">
           {unused.map((option) => (
@@ -150,8 +182,12 @@ export function ListField({
   blank,
   isOrdered = false,
   isBoxed = false,
+  matchAll,
+  all,
   children,
-}: {
+}: SelectorProps & {
+  /** The list that matches everything, if there is a spelling for it. */
+  all?: unknown[];
   path: Path;
   /** What one item is called, such as `backend`. */
   noun: string;
@@ -165,7 +201,7 @@ export function ListField({
   const addButton = useRef<HTMLButtonElement>(null);
   const items = listAt(value, path);
   const remove = (index: number) => {
-    set(path, items.length > 1 ? items.toSpliced(index, 1) : undefined);
+    set(path, items.length > 1 || matchAll ? items.toSpliced(index, 1) : undefined);
     addButton.current?.focus();
   };
   const moveUp = (index: number) =>
@@ -203,6 +239,7 @@ export function ListField({
           Add {noun}
         </Button>
       </div>
+      <MatchAll path={path} label={matchAll} as={all} />
     </div>
   );
 }

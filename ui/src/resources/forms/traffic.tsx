@@ -33,6 +33,7 @@ export function ExportForm() {
     <WordsField
       path={['spec', 'clusters']}
       label="Exporting clusters"
+      matchAll="Export from every cluster"
       placeholder="Every cluster that has the service"
       options={useNames('Cluster')}
     />
@@ -72,10 +73,16 @@ export function RouteForm() {
 function Matches({ path }: { path: Path }) {
   const { value, schema } = useForm();
   const hasPath = schema.fieldsAt([...path, 0]).some(({ name }) => name === 'path');
-  const help = listAt(value, path).length === 0 ? 'Every request.' : 'Any one match is enough.';
+  const help = getIn(value, path) == null ? 'Every request.' : 'Any one match is enough.';
   return (
     <Section title="Requests" help={help}>
-      <ListField path={path} noun="match" blank={{ headers: [{ name: '', value: '' }] }} isBoxed>
+      <ListField
+        path={path}
+        noun="match"
+        matchAll="Match every request"
+        blank={{ headers: [{ name: '', value: '' }] }}
+        isBoxed
+      >
         {(match) => (
           <>
             <div className="fields">
@@ -87,7 +94,12 @@ function Matches({ path }: { path: Path }) {
             {listAt(value, [...match, 'queryParams']).length > 0 && (
               <p className="small dim">It also matches query parameters, which the YAML shows.</p>
             )}
-            <ListField path={[...match, 'headers']} noun="header" blank={{ name: '', value: '' }}>
+            <ListField
+              path={[...match, 'headers']}
+              noun="header"
+              matchAll="Match any headers"
+              blank={{ name: '', value: '' }}
+            >
               {(header) => (
                 <>
                   <TextField path={[...header, 'name']} label="Header" placeholder="x-canary" />
@@ -232,11 +244,17 @@ function TokenIssuer() {
 /** Each value has its own field, because it may contain spaces and commas. */
 function Claims({ path }: { path: Path }) {
   const { value } = useForm();
-  const isEmpty = listAt(value, path).length === 0;
-  if (isEmpty && !isRecord(getIn(value, JWT))) return null;
+  const isAbsent = getIn(value, path) == null;
+  if (isAbsent && !isRecord(getIn(value, JWT))) return null;
   return (
-    <Section title="Claims" help={isEmpty ? 'Every valid token.' : 'Every claim must match.'}>
-      <ListField path={path} noun="claim" blank={{ name: '', values: [''] }} isBoxed>
+    <Section title="Claims" help={isAbsent ? 'Every valid token.' : 'Every claim must match.'}>
+      <ListField
+        path={path}
+        noun="claim"
+        matchAll="Match every valid token"
+        blank={{ name: '', values: [''] }}
+        isBoxed
+      >
         {(claim) => (
           <>
             <TextField path={[...claim, 'name']} label="Claim" placeholder="scope" />
@@ -250,51 +268,97 @@ function Claims({ path }: { path: Path }) {
   );
 }
 
-function AccessRule({ rule }: { rule: Path }) {
-  const { value } = useForm();
+const EVERYBODY = { everybody: true };
+
+function Caller({ path }: { path: Path }) {
+  const { value, set } = useForm();
   const callers = useObservedCallers();
   const workspaces = useNames('Workspace');
   const clusters = useNames('Cluster');
-  const isEmpty = (field: string) => listAt(value, [...rule, field]).length === 0;
+  const isEverybody = getIn(value, [...path, 'everybody']) === true;
+  return (
+    <>
+      <div className="fields-wide">
+        <Switch
+          label="Everybody, including outside clients"
+          checked={isEverybody}
+          onChange={() => set(path, isEverybody ? {} : EVERYBODY)}
+        />
+      </div>
+      {!isEverybody && (
+        <>
+          <div className="fields-wide">
+            <WordsField
+              path={[...path, 'identities']}
+              label="Identities"
+              placeholder="Any"
+              help="Such as spiffe://*/ns/NAMESPACE/sa/NAME"
+              matchAll="Match any identity"
+              options={callers}
+            />
+          </div>
+          <WordsField
+            path={[...path, 'workspaces']}
+            label="Workspaces"
+            placeholder="Any"
+            matchAll="Match any workspace"
+            options={workspaces}
+          />
+          <WordsField
+            path={[...path, 'clusters']}
+            label="Clusters"
+            placeholder="Any"
+            matchAll="Match any cluster"
+            options={clusters}
+          />
+        </>
+      )}
+    </>
+  );
+}
+
+function AccessRule({ rule }: { rule: Path }) {
+  const { value } = useForm();
+  const isAbsent = (field: string) => getIn(value, [...rule, field]) == null;
   return (
     <>
       <Section
         title="Callers"
-        help={isEmpty('from') ? 'Every caller.' : 'Every field that is set must match.'}
+        help={isAbsent('from') ? 'Every caller.' : 'Every field that is set must match.'}
       >
-        <ListField path={[...rule, 'from']} noun="caller" blank={{}}>
-          {(from) => (
-            <>
-              <div className="fields-wide">
-                <WordsField
-                  path={[...from, 'identities']}
-                  label="Identities"
-                  placeholder="spiffe://*/ns/NAMESPACE/sa/NAME"
-                  options={callers}
-                />
-              </div>
-              <WordsField
-                path={[...from, 'workspaces']}
-                label="Workspaces"
-                placeholder="Any"
-                options={workspaces}
-              />
-              <WordsField
-                path={[...from, 'clusters']}
-                label="Clusters"
-                placeholder="Any"
-                options={clusters}
-              />
-            </>
-          )}
+        <ListField
+          path={[...rule, 'from']}
+          noun="caller"
+          blank={{}}
+          matchAll="Match everybody"
+          all={[EVERYBODY]}
+        >
+          {(from) => <Caller path={from} />}
         </ListField>
       </Section>
-      <Section title="Operations" help={isEmpty('to') ? 'Every method and path.' : undefined}>
-        <ListField path={[...rule, 'to']} noun="operation" blank={{}}>
+      <Section title="Operations" help={isAbsent('to') ? 'Every method and path.' : undefined}>
+        <ListField
+          path={[...rule, 'to']}
+          noun="operation"
+          blank={{}}
+          matchAll="Match every operation"
+        >
           {(to) => (
             <>
-              <WordsField path={[...to, 'methods']} label="Methods" placeholder="GET, HEAD" />
-              <WordsField path={[...to, 'paths']} label="Paths" placeholder="/reviews/*" />
+              <WordsField
+                path={[...to, 'methods']}
+                label="Methods"
+                placeholder="Any"
+                help="Such as GET, HEAD"
+                matchAll="Match any method"
+              />
+              <WordsField
+                path={[...to, 'paths']}
+                label="Paths"
+                placeholder="Any"
+                help="Such as /reviews/*"
+                matchAll="Match any path"
+              />
             </>
           )}
         </ListField>
