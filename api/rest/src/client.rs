@@ -21,7 +21,7 @@ use rialto_types::api::session::SignInCode;
 use rialto_types::api::upgrade::Upgrade;
 use rialto_types::api::{
     Convergence, DocumentList, DrainResult, ExplainRequest, Explanation, FederationStatus, History,
-    HistoryEntry, MemberRemoved, Precondition, ShiftRequest, TokenReplaced, TokenReplacement,
+    MemberRemoved, Precondition, RevertResult, ShiftRequest, TokenReplaced, TokenReplacement,
     UnshiftRequest, UnshiftResult, WriteResponse,
 };
 use rialto_types::duration;
@@ -239,7 +239,7 @@ impl RestClient {
         self.write(method, &path, request, options).await
     }
 
-    pub async fn revert(&self, to: Revision, options: &WriteOptions) -> ClientResult<HistoryEntry> {
+    pub async fn revert(&self, to: Revision, options: &WriteOptions) -> ClientResult<RevertResult> {
         self.write(Method::POST, &format!("/api/v1/revisions/{to}:revert"), NO_BODY, options).await
     }
 
@@ -248,7 +248,7 @@ impl RestClient {
         &self,
         revision: Revision,
         options: &WriteOptions,
-    ) -> ClientResult<HistoryEntry> {
+    ) -> ClientResult<RevertResult> {
         self.write(Method::POST, &format!("/api/v1/revisions/{revision}:undo"), NO_BODY, options)
             .await
     }

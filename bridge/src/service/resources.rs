@@ -13,7 +13,7 @@ use rialto_control::statement_sync;
 use rialto_insight::access_review::matches_filter;
 use rialto_insight::visibility::Visibility;
 use rialto_rest::server::{ApiResult, PageRequest, ResourceApi, WatchBatch, WriteContext};
-use rialto_types::api::access_review::HistoryFilter;
+use rialto_types::api::access_review::{AccessGain, HistoryFilter};
 use rialto_types::api::{
     DocumentList, History, HistoryEntry, ObjectChange, Precondition, WriteResponse,
 };
@@ -25,7 +25,7 @@ use rialto_wire::identity::now;
 
 use super::status::{self, StatusBuilder};
 use super::watch::Watches;
-use super::write::{fresh_issuer, hide_objects, write};
+use super::write::{fresh_issuer, gains_of, hide_objects, write};
 use crate::blocking::run_blocking;
 use crate::node::Node;
 use crate::problem::unexpected_outcome;
@@ -203,7 +203,11 @@ impl ResourceApi for ResourceService {
         Ok(self.node.visibility(user).find_history(count, |entry| matches_filter(entry, &filter)))
     }
 
-    async fn revert(&self, to: Revision, context: WriteContext) -> ApiResult<HistoryEntry> {
+    async fn revert(
+        &self,
+        to: Revision,
+        context: WriteContext,
+    ) -> ApiResult<(HistoryEntry, Vec<AccessGain>)> {
         let WriteContext { user, reason, dry_run } = context;
         self.node.read_barrier().await?;
         let state = self.node.store.copy();
@@ -212,6 +216,7 @@ impl ResourceApi for ResourceService {
             Permissions::of(&state, &user).plan_revert(&state, to, now()).map_err(redact)?;
         let summary = Visibility::of(state.clone(), &user).state().revert_summary(to);
         let actor = user.actor.clone();
+        let gains = gains_of(state.clone(), action.clone(), &user).await;
         let (revision, changes) = if dry_run {
             let command =
                 Command { now: now(), actor: actor.clone(), reason: reason.clone(), action };
@@ -229,10 +234,16 @@ impl ResourceApi for ResourceService {
             };
             (revision, changes)
         };
-        Ok(HistoryEntry { revision, time: now(), actor, reason, summary, changes, refused: None })
+        let entry =
+            HistoryEntry { revision, time: now(), actor, reason, summary, changes, refused: None };
+        Ok((entry, gains))
     }
 
-    async fn undo(&self, revision: Revision, context: WriteContext) -> ApiResult<HistoryEntry> {
+    async fn undo(
+        &self,
+        revision: Revision,
+        context: WriteContext,
+    ) -> ApiResult<(HistoryEntry, Vec<AccessGain>)> {
         self.node.read_barrier().await?;
         let state = self.node.store.copy();
         let visibility = Visibility::of(state.clone(), &context.user);
@@ -244,9 +255,11 @@ impl ResourceApi for ResourceService {
         let reason = context.reason.clone();
         let written = write(&self.node, action, context).await?;
         let key = written.before.as_deref().or(written.after.as_deref()).and_then(Document::key);
-        let WriteResponse { revision, before, after, .. } = written;
+        let WriteResponse { revision, before, after, gains, .. } = written;
         let changes = key.map(|key| ObjectChange { key, before, after }).into_iter().collect();
-        Ok(HistoryEntry { revision, time: now(), actor, reason, summary, changes, refused: None })
+        let entry =
+            HistoryEntry { revision, time: now(), actor, reason, summary, changes, refused: None };
+        Ok((entry, gains))
     }
 }
 

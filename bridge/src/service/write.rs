@@ -2,11 +2,14 @@
 
 use rialto_control::compile::problems;
 use rialto_control::liveness;
+use rialto_control::rbac::Permissions;
 use rialto_control::state::traffic::shift::ShiftProposal;
 use rialto_control::state::trust::SealedCa;
 use rialto_control::state::{Action, Command, State};
+use rialto_insight::access_review;
 use rialto_rest::server::{ApiResult, WriteContext};
 use rialto_types::api::WriteResponse;
+use rialto_types::api::access_review::AccessGain;
 use rialto_types::error::{Code, Problem};
 use rialto_types::format::Format;
 use rialto_types::id::ClusterName;
@@ -15,6 +18,7 @@ use rialto_types::rbac::UserInfo;
 use rialto_types::resource::cluster::{SubscriberStatus, trust_domain};
 use rialto_wire::identity::now;
 
+use crate::blocking::run_blocking;
 use crate::node::Node;
 use crate::problem::unexpected_outcome;
 use crate::store::CommandOutcome;
@@ -29,12 +33,22 @@ pub(super) async fn write(
         return dry_run_write(node, action, context, &mut node.store.copy()).await;
     }
     let WriteContext { user, reason, .. } = context;
-    let outcome = node.commit(user.actor.clone(), reason, action).await;
+    let before = node.store.copy();
+    let outcome = node.commit(user.actor.clone(), reason, action.clone()).await;
     let outcome = outcome.map_err(|problem| hide_objects(node, &user, problem))?;
     let CommandOutcome::Written(written) = outcome else {
         return Err(unexpected_outcome(&outcome));
     };
-    Ok(with_warnings(node, &user, *written, &node.store.copy()).await)
+    let written = WriteResponse { gains: gains_of(before, action, &user).await, ..*written };
+    Ok(with_warnings(node, &user, written, &node.store.copy()).await)
+}
+
+/// Whom an action newly allows. The store's state would include what others wrote meanwhile.
+pub(super) async fn gains_of(before: State, action: Action, user: &UserInfo) -> Vec<AccessGain> {
+    let permissions = Permissions::of(&before, user);
+    let command = Command { now: now(), actor: user.actor.clone(), reason: None, action };
+    run_blocking(move || access_review::gains(&before, &before.dry_run(command).0, &permissions))
+        .await
 }
 
 /// The CA that a cluster gets when it is created; `None` for every other write.
@@ -71,12 +85,13 @@ pub(super) async fn dry_run_write(
 ) -> ApiResult<WriteResponse> {
     node.check_format(&action).await?;
     let WriteContext { user, reason, .. } = context;
+    let gains = gains_of(copy.clone(), action.clone(), &user).await;
     let command = Command { now: now(), actor: user.actor.clone(), reason, action };
     let (after, applied) = copy.dry_run(command);
     *copy = after;
     let written = applied.into_write_response();
     let written = written.map_err(|error| hide_objects(node, &user, error.into()))?;
-    Ok(with_warnings(node, &user, written, copy).await)
+    Ok(with_warnings(node, &user, WriteResponse { gains, ..written }, copy).await)
 }
 
 /// Removes from a refusal the objects that the user may not read.

@@ -3,17 +3,20 @@
 //! - `grants`: what a user may do, and who has a permission, by the rules of
 //!   [`rialto_control::rbac`]
 //! - `calls`, `matrix`: who may call a service, by the rules of [`rialto_routing::authorize`]
+//! - `gains`: whom a change newly allows, by the same rules
 //! - `history`: who changed an object
 //!
 //! An answer names only objects and people that the asking user may read. The exceptions are the
 //! callers of their own services, and those who could grant them a permission.
 
 mod calls;
+mod gains;
 mod grantors;
 mod grants;
 mod history;
 mod identity;
 mod matrix;
+mod rules;
 mod samples;
 
 use std::collections::BTreeSet;
@@ -24,6 +27,7 @@ use rialto_types::id::Namespace;
 use rialto_types::object::{Kind, Resource};
 use rialto_types::rbac::UserInfo;
 
+pub use gains::gains;
 pub use history::matches_filter;
 
 /// One user who asks about one state.

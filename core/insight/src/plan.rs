@@ -16,19 +16,23 @@ mod affected;
 mod budget;
 mod caveats;
 mod observed;
+mod rate_limits;
 mod report;
 mod routing;
 mod samples;
 mod scenario;
+mod unpredicted;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use rialto_control::compile::Compilation;
 use rialto_control::saturate::millis;
 use rialto_control::state::State;
-use rialto_types::api::plan::Impact;
+use rialto_types::api::plan::{Caveat, CaveatKind, Impact};
 use rialto_types::id::{ClusterName, ServiceName};
 
+use crate::access_review::gains;
+use crate::limits;
 use crate::visibility::Visibility;
 use budget::{DecisionBudget, Exhausted};
 use caveats::Limitation;
@@ -86,15 +90,38 @@ impl Question<'_> {
         groups.sort_by_cached_key(|group| std::cmp::Reverse(traffic.call_count(group)));
         for group in &groups {
             report.add_stranded(group);
-            if self.compare(group, (&before, &after), &traffic, &budget, &mut report).is_err() {
+            if self.compare_all(group, (&before, &after), &traffic, &budget, &mut report).is_err() {
                 group.iter().for_each(|service| report.note(Limitation::NotEvaluated, service));
             }
+        }
+        let permissions = self.visibility.permissions();
+        for lost in gains(self.after.state(), state, permissions) {
+            report.note_narrowed(&lost.service);
         }
         let mut gaps = observations.traffic.gaps().to_vec();
         gaps.retain(|gap| gap.cluster.as_ref().is_none_or(|it| self.visibility.sees_cluster(it)));
         let mut impact = Impact { over_ms: millis(observations.over), gaps, ..report.finish() };
         impact.caveats.extend(self.lost_relays().map(caveats::lost_relay));
+        impact.caveats.splice(..0, self.changed_names(&traffic));
+        impact.gains = gains(state, self.after.state(), permissions);
+        let max = limits::PLAN_ENTRIES_MAX;
+        impact.caveats.extend(caveats::truncate(&mut impact.gains, max, "gains of access"));
         impact
+    }
+
+    fn changed_names(&self, traffic: &ObservedTraffic) -> Vec<Caveat> {
+        let versions = [self.before, self.after];
+        let hostnames = self.after.changed_hosts(self.before);
+        let names = hostnames.iter().filter_map(|it| unpredicted::name(it, versions, traffic));
+        let clusters = self.before.state().clusters();
+        let addresses = clusters.filter_map(|it| unpredicted::addresses(it.name, versions));
+        let mut found: Vec<Caveat> = names.chain(addresses).collect();
+        found.retain(|caveat| {
+            caveat.services.iter().all(|it| self.visibility.sees_services_in(&it.namespace))
+        });
+        found.sort_by_key(|caveat| (caveat.kind != CaveatKind::Incomplete, caveat.kind));
+        let cut = caveats::truncate(&mut found, limits::PLAN_NAMES_MAX, "changed names");
+        found.into_iter().chain(cut).collect()
     }
 
     /// The clusters that relay now, and would not afterwards.
@@ -106,7 +133,24 @@ impl Question<'_> {
         })
     }
 
-    /// Adds what changes for one group of services.
+    /// Adds what changes for one group of services, also for those that only edges can call.
+    fn compare_all(
+        &self,
+        group: &BTreeSet<ServiceName>,
+        (before, after): (&Scenario<'_>, &Scenario<'_>),
+        traffic: &ObservedTraffic,
+        budget: &DecisionBudget,
+        report: &mut Report<'_>,
+    ) -> Result<(), Exhausted> {
+        for service in group.iter().filter(|it| !before.snapshot.services.contains_key(*it)) {
+            if let Some(traffic) = traffic.of_edges(service) {
+                let scenarios = (&before.behind_edge(service), &after.behind_edge(service));
+                self.compare(&[service.clone()].into(), scenarios, &traffic, budget, report)?;
+            }
+        }
+        self.compare(group, (before, after), traffic, budget, report)
+    }
+
     fn compare(
         &self,
         group: &BTreeSet<ServiceName>,
@@ -116,14 +160,24 @@ impl Question<'_> {
         report: &mut Report<'_>,
     ) -> Result<(), Exhausted> {
         let mut samples = BTreeMap::new();
+        let calls = || group.iter().flat_map(|service| traffic.calls(service));
+        let (is_called, rate) = (calls().next().is_some(), calls().map(|it| it.per_second).sum());
         for service in group {
             report.note_limitations(service);
+            if is_called {
+                let found =
+                    unpredicted::settings(service, [&before.snapshot, &after.snapshot], rate);
+                found.for_each(|limitation| report.note(limitation, service));
+            }
             if traffic.calls(service).is_empty() {
                 continue;
             }
             let of_service = Samples::new(service, before, after);
             budget.spend(of_service.ports.len() * of_service.for_routes.len())?;
             report.note_samples(service, &of_service);
+            if unpredicted::breaks_other_requests(service, &of_service, [before, after]) {
+                report.note(Limitation::OtherRequests, service);
+            }
             // An outage changes no policy.
             if self.lost.is_empty() {
                 let calls = traffic.calls(service);

@@ -23,6 +23,15 @@ use rialto_types::traffic::{TrafficCounts, check_window};
 
 use crate::limits;
 
+/// The refusals of calls that no policy has allowed.
+const UNAUTHORIZED: [Code; 5] = [
+    Code::AccessDenied,
+    Code::JwtRequired,
+    Code::PolicyUnreadable,
+    Code::NotExported,
+    Code::RequestMalformed,
+];
+
 /// Suggests a policy for `service`. Fails rather than suggest one that allows nobody.
 pub fn policy(
     state: &State,
@@ -31,11 +40,12 @@ pub fn policy(
     query: &SuggestionQuery,
 ) -> Result<PolicySuggestion, Problem> {
     let over = check_window(query.over.unwrap_or(limits::TRAFFIC_WINDOW_MAX))?;
-    if !state.is_exported(service) {
+    let (callers, has_overflow) = observe(window, service, over);
+    // An edge also calls services that are not exported.
+    if !state.is_exported(service) && !callers.iter().any(|caller| caller.allowed) {
         return Err(Problem::new(Code::NotExported, format!("no cluster exports `{service}`"))
             .with_hint("check the name, or create a ServiceExport for it"));
     }
-    let (callers, has_overflow) = observe(window, service, over);
     let allowed = callers.iter().filter(|caller| caller.allowed);
     let identities: BTreeSet<IdentityPattern> =
         allowed.filter_map(|caller| pattern(caller.identity.as_ref()?, query)).collect();
@@ -84,7 +94,8 @@ fn observe(
         }
     });
     let callers = sums.into_iter().map(|((cluster, identity), counts)| {
-        let denied = counts.refused_by.get(&Code::AccessDenied).copied().unwrap_or(0);
+        let count = |code: &Code| counts.refused_by.get(code).copied().unwrap_or(0);
+        let denied = UNAUTHORIZED.iter().map(count).fold(0, u64::saturating_add);
         let allowed = identity.is_some() && (denied == 0 || counts.requests > denied);
         CandidateCaller { cluster, identity, calls: counts.requests, denied, allowed }
     });

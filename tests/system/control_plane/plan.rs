@@ -93,3 +93,27 @@ async fn a_team_plans_only_its_own_changes_and_sees_only_its_own_services() {
     assert_eq!(rehearsal["impact"]["stranded"][0]["service"], "shop/web", "{rehearsal}");
     assert!(!rehearsal.to_string().contains("bank"), "{rehearsal}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_way_to_open_a_service_says_who_gains_access() {
+    let bridge = federation().await;
+    let path = "/api/v1/namespaces/shop/accesspolicies/web";
+    let open = bridge.get("/api/v1/workspaces").json()["revision"].clone();
+    let closed = bridge.put(path, "", &deny_all("shop/web").to_string()).json();
+    assert_eq!((&closed["outcome"], &closed["gains"]), (&json!("created"), &Value::Null));
+    let [open, closed] = [&open, &closed["revision"]].map(|it| it.as_str().expect("a revision"));
+    let mut audit = deny_all("shop/web");
+    audit["spec"]["mode"] = json!("Audit");
+    let file = bridge.file("audit.json", &audit.to_string()).display().to_string();
+    for command in [
+        &["plan", "-f", &file][..],
+        &["apply", "-f", &file, "--dry-run"],
+        &["revert", open, "--dry-run"],
+        &["revert", "--only", closed, "--dry-run"],
+        &["delete", "accesspolicy", "shop/web"],
+    ] {
+        let output = bridge.rialto(command);
+        let printed = String::from_utf8([output.stdout, output.stderr].concat()).expect("text");
+        assert!(printed.contains("shop/web opens to every caller"), "{command:?}: {printed}");
+    }
+}

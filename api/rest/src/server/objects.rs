@@ -12,7 +12,7 @@ use axum::http::header::{IF_MATCH, IF_NONE_MATCH, USER_AGENT};
 use axum::response::IntoResponse as _;
 use axum::{Extension, Json};
 use futures::stream::BoxStream;
-use rialto_types::api::access_review::HistoryFilter;
+use rialto_types::api::access_review::{AccessGain, HistoryFilter};
 use rialto_types::api::command;
 use rialto_types::api::{
     DocumentList, History, HistoryEntry, Precondition, RevertResult, WriteResponse,
@@ -96,10 +96,18 @@ pub trait ResourceApi: Debug + Send + Sync {
         count: usize,
     ) -> ApiResult<History>;
 
-    async fn revert(&self, to: Revision, context: WriteContext) -> ApiResult<HistoryEntry>;
+    async fn revert(
+        &self,
+        to: Revision,
+        context: WriteContext,
+    ) -> ApiResult<(HistoryEntry, Vec<AccessGain>)>;
 
     /// Reverts the changes of one revision only.
-    async fn undo(&self, revision: Revision, context: WriteContext) -> ApiResult<HistoryEntry>;
+    async fn undo(
+        &self,
+        revision: Revision,
+        context: WriteContext,
+    ) -> ApiResult<(HistoryEntry, Vec<AccessGain>)>;
 }
 
 type Backend = State<Arc<dyn ResourceApi>>;
@@ -303,11 +311,11 @@ pub(super) async fn revision_action(
     let (revision, verb) = path::split_action(&segment, &["revert", "undo"])?;
     let revision: Revision = path::parse_name(revision)?;
     let reason = context.reason.clone();
-    let (entry, command) = if verb == "undo" {
+    let ((entry, gains), command) = if verb == "undo" {
         (api.undo(revision, context).await?, command::undo(revision, reason.as_deref()))
     } else {
         (api.revert(revision, context).await?, command::revert(revision, reason.as_deref()))
     };
     let diff = entry.changes.iter().map(diff::of_change).collect();
-    Ok(Json(RevertResult { entry, gains: Vec::new(), diff, command }))
+    Ok(Json(RevertResult { entry, gains, diff, command }))
 }

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use rialto_rest::client::{RestClient, WriteOptions};
+use rialto_types::api::access_review::AccessGain;
 use rialto_types::api::{WriteOutcome, WriteResponse};
 use rialto_types::id::Namespace;
 use rialto_types::object::Key;
@@ -95,6 +96,16 @@ fn is_unauthenticated(failure: &CliError) -> bool {
     failure.text.starts_with(&rialto_types::error::Code::Unauthenticated.to_string())
 }
 
+pub(crate) fn describe_gain(AccessGain { service, callers, requests, .. }: &AccessGain) -> String {
+    print::one_line(&format!("{service} opens to {callers}: {requests}")).to_string()
+}
+
+pub(crate) fn print_gains(gains: &[AccessGain]) {
+    let (shown, rest) = gains.split_at(gains.len().min(limits::WARNINGS_SHOWN_MAX));
+    print::warnings(shown.iter().map(describe_gain));
+    print::warnings((!rest.is_empty()).then(|| format!("{} more gains of access", rest.len())));
+}
+
 /// Collects and prints the results of a command that writes several objects.
 #[derive(Debug, Default)]
 pub(crate) struct WriteBatch {
@@ -113,6 +124,7 @@ impl WriteBatch {
     ) -> Result<(), CliError> {
         let warnings = self.warnings_to_show(&written.warnings);
         print::warnings(warnings.iter().map(|warning| format!("{key}: {warning}")));
+        print_gains(&written.gains);
         match printer.format {
             OutputFormat::Table | OutputFormat::Wide => {
                 printer.write(&render_outcome(&key, &written, dry_run, printer.style)?)?;

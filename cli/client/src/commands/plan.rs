@@ -73,7 +73,7 @@ enum FailOn {
     /// Calls would be denied or fail, a capacity would be exceeded, a service would lose its last
     /// cluster, or the prediction is incomplete
     Disruption,
-    /// Also a warning about an object, or missing traffic or health data
+    /// Also a caller that gains access, a warning about an object, or missing traffic or health data
     Warning,
 }
 
@@ -123,7 +123,12 @@ fn exit_code(fail_on: Option<FailOn>, impact: &Impact, has_warnings: bool) -> Ex
     let fails = match fail_on {
         None => false,
         Some(FailOn::Disruption) => may_disrupt,
-        Some(FailOn::Warning) => may_disrupt || has_warnings || missing_data.into_iter().any(has),
+        Some(FailOn::Warning) => {
+            may_disrupt
+                || has_warnings
+                || !impact.gains.is_empty()
+                || missing_data.into_iter().any(has)
+        }
     };
     if fails { Exit::Warned } else { Exit::Done }
 }

@@ -1,10 +1,10 @@
 //! `revert`: restores an earlier desired state as a new revision, or undoes a single change.
 
-use rialto_types::api::HistoryEntry;
+use rialto_types::api::{HistoryEntry, RevertResult};
 use rialto_types::id::Revision;
 
 use super::ApiOptions;
-use super::apply::ChangeOptions;
+use super::apply::{ChangeOptions, print_gains};
 use super::{converge, history};
 use crate::failure::{CliError, Exit};
 use crate::print::OutputFormat;
@@ -48,10 +48,11 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     let (client, printer) = arguments.api.client_and_printer()?;
     let change = &arguments.options;
     let options = change.write_options();
-    let entry = match target {
+    let RevertResult { entry, gains, .. } = match target {
         RevertTarget::To(to) => client.revert(to, &options).await?,
         RevertTarget::Only(revision) => client.undo(revision, &options).await?,
     };
+    print_gains(&gains);
     let text = if printer.format == OutputFormat::Name {
         format!("{}\n", entry.revision)
     } else {

@@ -42,19 +42,7 @@ impl Reviewer<'_> {
             policies.flat_map(|policy| self.describe_rules(&service.namespace, policy)).collect();
         rules.splice(..0, samples.guardrails().into_iter().flat_map(guardrail_rules));
         rules.sort_by_key(|rule| rule.action == AccessAction::Allow);
-        let everybody = samples.access_of_others(&BTreeSet::new());
-        let has_jwt = samples.policies().iter().any(|policy| policy.jwt.is_some());
-        let token = if has_jwt { NEEDS_TOKEN } else { "" };
-        let summary = match everybody.access {
-            CallAccess::Allowed => format!("every workload may call it: {}", everybody.reason),
-            CallAccess::Denied => format!("nobody may call it: {}", everybody.reason),
-            CallAccess::Partly if rules.iter().any(|it| it.action == AccessAction::Allow) => {
-                format!("a call must match an ALLOW rule and no DENY rule{token}")
-            }
-            CallAccess::Partly => {
-                format!("every workload may call it, unless a DENY rule matches{token}")
-            }
-        };
+        let summary = summarize(&mut samples, &rules);
         for policy in samples.policies_in_audit_mode() {
             let audited = self.describe_rules(&service.namespace, policy).into_iter();
             rules.extend(audited.map(|rule| CallRule { audit: true, ..rule }));
@@ -119,6 +107,33 @@ impl Reviewer<'_> {
     }
 }
 
+fn summarize(samples: &mut CallSamples<'_>, rules: &[CallRule]) -> String {
+    if !samples.rules.is_exported() {
+        let edges = samples.access_of_edges();
+        let who = match edges.access {
+            CallAccess::Denied => "nobody may call it",
+            CallAccess::Allowed | CallAccess::Partly => {
+                "only outside clients may call it, through a Gateway that routes to it"
+            }
+        };
+        return format!("{who}: no cluster exports it, and at an edge {}", edges.reason);
+    }
+    let everybody = samples.access_of_others(&BTreeSet::new());
+    let has_jwt = samples.policies().iter().any(|policy| policy.jwt.is_some());
+    let token = if has_jwt { NEEDS_TOKEN } else { "" };
+    match everybody.access {
+        CallAccess::Allowed => format!("every workload may call it: {}", everybody.reason),
+        CallAccess::Denied => format!("nobody may call it: {}", everybody.reason),
+        CallAccess::Partly if samples.rules.bypass().is_some() => everybody.reason,
+        CallAccess::Partly if rules.iter().any(|it| it.action == AccessAction::Allow) => {
+            format!("a call must match an ALLOW rule and no DENY rule{token}")
+        }
+        CallAccess::Partly => {
+            format!("every workload may call it, unless a DENY rule matches{token}")
+        }
+    }
+}
+
 fn guardrail_rules(guardrails: &AccessGuardrails) -> Vec<CallRule> {
     let denies = |name: &ResourceName, callers: &str| CallRule {
         action: AccessAction::Deny,
@@ -128,8 +143,12 @@ fn guardrail_rules(guardrails: &AccessGuardrails) -> Vec<CallRule> {
         audit: false,
     };
     let isolating = guardrails.isolation.iter().map(|it| denies(&it.guardrail, ISOLATED));
+    let hiding = guardrails.exposure.iter().map(|it| {
+        denies(&it.guardrail, "outside clients of Gateways that its `gateways` do not list")
+    });
     let closing = guardrails.deny_by_default.iter();
-    isolating.chain(closing.map(|name| denies(name, "everybody whom no rule allows"))).collect()
+    let closing = closing.map(|name| denies(name, "everybody whom no rule allows"));
+    isolating.chain(hiding).chain(closing).collect()
 }
 
 fn any_of(parts: Vec<String>, all: &str) -> String {

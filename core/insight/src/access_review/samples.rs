@@ -6,9 +6,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rialto_control::compile::Compilation;
 use rialto_control::state::State;
-use rialto_routing::authorize::{AuthzDecision, CallerInfo, Operation, audit, authorize};
+use rialto_routing::authorize::{AuthzDecision, CallerInfo, Operation, audit};
 use rialto_routing::choose::HttpRequest;
 use rialto_types::api::access_review::{AccessCell, CallAccess};
 use rialto_types::error::Code;
@@ -19,36 +18,34 @@ use rialto_types::resource::cluster::trust_domain;
 use rialto_types::resource::policy::{AccessOperation, IdentityPattern};
 use rialto_types::snapshot::{Access, AccessGuardrails, CompiledPolicy, CompiledSource, Snapshot};
 
+use super::rules::{ServiceRules, is_edge};
 use crate::limits;
 
 /// Stands for every namespace, account and path segment that no rule names.
-const UNNAMED: &str = "not-named-by-any-rule";
+pub(super) const UNNAMED: &str = "not-named-by-any-rule";
 
-/// The examples for one service.
+/// One example of everything that some versions of a service's rules tell apart.
 #[derive(Debug)]
-pub(super) struct CallSamples<'a> {
-    service: &'a ServiceName,
-    snapshot: Snapshot,
-    clusters: Vec<ClusterName>,
+pub(super) struct Examples {
+    /// Those that the rules name, then one of the others.
+    pub(super) clusters: Vec<ClusterName>,
     /// The namespaces that the rules name, each with its named accounts.
-    accounts: BTreeMap<Namespace, BTreeSet<AccountName>>,
+    pub(super) accounts: BTreeMap<Namespace, BTreeSet<AccountName>>,
     /// The edge gateways that the rules name.
-    gateways: BTreeSet<GatewayName>,
-    methods: BTreeSet<String>,
+    pub(super) gateways: BTreeSet<GatewayName>,
+    pub(super) methods: BTreeSet<String>,
     /// Empty if the service has no HTTP port.
-    paths: BTreeSet<String>,
-    has_opaque_port: bool,
-    checks_left: usize,
+    pub(super) paths: BTreeSet<String>,
+    pub(super) has_opaque_port: bool,
 }
 
-impl<'a> CallSamples<'a> {
-    pub(super) fn new(state: &State, service: &'a ServiceName) -> Self {
-        let snapshot = Compilation::access_snapshot(state, service);
-        let all = || policies(&snapshot, service).iter().chain(audited(&snapshot, service));
-        let rules = || all().flat_map(|policy| &policy.rules);
+impl Examples {
+    pub(super) fn new(state: &State, service: &ServiceName, versions: &[&Snapshot]) -> Self {
+        let all = versions.iter().flat_map(|it| [policies(it, service), audited(it, service)]);
+        let rules = || all.clone().flatten().flat_map(|policy| &policy.rules);
         let sources: Vec<&CompiledSource> = rules().flat_map(|rule| &rule.from).collect();
         let operations = || rules().flat_map(|rule| &rule.to);
-        let entry = snapshot.services.get(service);
+        let entry = versions.last().and_then(|it| it.services.get(service));
         let ports = || entry.into_iter().flat_map(|entry| &entry.ports);
         let has_http_port = ports().any(|port| port.app_protocol.is_http());
         let has_opaque_port = !has_http_port
@@ -60,32 +57,46 @@ impl<'a> CallSamples<'a> {
         let paths = paths.filter(|_| has_http_port).collect();
         let clusters = example_clusters(state, &sources);
         let mut accounts = named_accounts(&sources);
-        let isolation = guardrails(&snapshot, service).into_iter().flat_map(|it| &it.isolation);
+        let guardrails = || versions.iter().filter_map(|it| guardrails(it, service));
+        let isolation = guardrails().flat_map(|it| &it.isolation);
         for admitted in isolation.flat_map(|isolation| &isolation.namespaces) {
             accounts.entry(example_namespace(admitted)).or_default();
         }
         let patterns = sources.iter().flat_map(|source| &source.identities);
-        let gateways = patterns.filter_map(example_gateway).collect();
-        let checks_left = limits::REVIEW_CHECKS_PER_SERVICE_MAX;
-        Self {
-            service,
-            snapshot,
-            clusters,
-            accounts,
-            gateways,
-            methods,
-            paths,
-            has_opaque_port,
-            checks_left,
-        }
+        let exposing = guardrails().flat_map(|it| &it.exposure).flat_map(|it| &it.gateways);
+        let gateways = patterns.filter_map(example_gateway).chain(exposing.cloned()).collect();
+        Self { clusters, accounts, gateways, methods, paths, has_opaque_port }
+    }
+
+    /// The named Gateways, and another one in each named namespace and outside them.
+    pub(super) fn all_gateways(&self) -> BTreeSet<GatewayName> {
+        let namespaces = self.accounts.keys().map(Namespace::as_str).chain([UNNAMED]);
+        let others = namespaces.filter_map(|it| format!("{it}/{UNNAMED}").parse().ok());
+        self.gateways.iter().cloned().chain(others).collect()
+    }
+}
+
+/// The examples for one service, with its rules.
+#[derive(Debug)]
+pub(super) struct CallSamples<'a> {
+    pub(super) rules: ServiceRules<'a>,
+    examples: Examples,
+    checks_left: usize,
+}
+
+impl<'a> CallSamples<'a> {
+    pub(super) fn new(state: &State, service: &'a ServiceName) -> Self {
+        let rules = ServiceRules::new(state, service);
+        let examples = Examples::new(state, service, &[&rules.for_edges]);
+        Self { rules, examples, checks_left: limits::REVIEW_CHECKS_PER_SERVICE_MAX }
     }
 
     pub(super) fn policies(&self) -> &[CompiledPolicy] {
-        policies(&self.snapshot, self.service)
+        policies(&self.rules.for_edges, self.rules.service)
     }
 
     pub(super) fn guardrails(&self) -> Option<&AccessGuardrails> {
-        guardrails(&self.snapshot, self.service)
+        guardrails(&self.rules.for_edges, self.rules.service)
     }
 
     /// The access of all workloads in these namespaces.
@@ -95,26 +106,20 @@ impl<'a> CallSamples<'a> {
     }
 
     pub(super) fn policies_in_audit_mode(&self) -> &[CompiledPolicy] {
-        audited(&self.snapshot, self.service)
+        audited(&self.rules.for_edges, self.rules.service)
     }
 
     /// The access of unauthenticated clients, of the edge gateways that rules name, and of the
     /// workloads in all but these namespaces.
     pub(super) fn access_of_others(&mut self, except: &BTreeSet<Namespace>) -> AccessCell {
         let unnamed: Namespace = UNNAMED.parse().expect("a label");
-        let named = self.accounts.keys().filter(|namespace| !except.contains(*namespace));
+        let named = self.examples.accounts.keys().filter(|namespace| !except.contains(*namespace));
         let mut callers = self.workloads(named.chain([&unnamed]));
-        for gateway in &self.gateways {
-            if callers.len() > self.checks_left {
-                break;
-            }
-            callers.extend(self.clusters.iter().map(|cluster| CallerInfo {
-                identity: Some(SpiffeId::edge_caller(&trust_domain(cluster), gateway)),
-                cluster: cluster.clone(),
-                address: None,
-            }));
-        }
-        let clusters = self.clusters.iter().cloned();
+        let is_hidden = self.guardrails().is_some_and(|it| !it.exposure.is_empty());
+        let gateways =
+            if is_hidden { self.examples.all_gateways() } else { self.examples.gateways.clone() };
+        callers.extend(self.edges(&gateways));
+        let clusters = self.examples.clusters.iter().cloned();
         callers.extend(clusters.map(|cluster| CallerInfo {
             identity: None,
             cluster,
@@ -123,16 +128,35 @@ impl<'a> CallSamples<'a> {
         self.access_of(&callers)
     }
 
+    /// The access of outside clients, through any Gateway.
+    pub(super) fn access_of_edges(&mut self) -> AccessCell {
+        let callers = self.edges(&self.examples.all_gateways());
+        self.access_of(&callers)
+    }
+
+    fn edges(&self, gateways: &BTreeSet<GatewayName>) -> Vec<CallerInfo> {
+        let callers = gateways.iter().flat_map(|gateway| {
+            self.examples.clusters.iter().map(move |cluster| CallerInfo {
+                identity: Some(SpiffeId::edge_caller(&trust_domain(cluster), gateway)),
+                cluster: cluster.clone(),
+                address: None,
+            })
+        });
+        callers.take(self.checks_left + 1).collect()
+    }
+
     /// Has at most one caller more than can still be checked.
     fn workloads<'n>(&self, namespaces: impl Iterator<Item = &'n Namespace>) -> Vec<CallerInfo> {
         let unnamed: AccountName = UNNAMED.parse().expect("a label");
         let mut callers = Vec::new();
         for namespace in namespaces {
-            for account in self.accounts.get(namespace).into_iter().flatten().chain([&unnamed]) {
+            for account in
+                self.examples.accounts.get(namespace).into_iter().flatten().chain([&unnamed])
+            {
                 if callers.len() > self.checks_left {
                     return callers;
                 }
-                callers.extend(self.clusters.iter().map(|cluster| CallerInfo {
+                callers.extend(self.examples.clusters.iter().map(|cluster| CallerInfo {
                     identity: Some(SpiffeId::workload(&trust_domain(cluster), namespace, account)),
                     cluster: cluster.clone(),
                     address: None,
@@ -143,8 +167,24 @@ impl<'a> CallSamples<'a> {
     }
 
     pub(super) fn access_of(&mut self, callers: &[CallerInfo]) -> AccessCell {
-        let Self { service, snapshot, methods, paths, has_opaque_port, checks_left, .. } = self;
-        let (service, methods, paths) = (*service, &*methods, &*paths);
+        let cell = self.access_at_gateways(callers);
+        let bypass = self.rules.bypass().filter(|_| !callers.iter().all(is_edge));
+        match bypass {
+            Some(reason) if self.rules.is_direct() => {
+                AccessCell { access: CallAccess::Allowed, reason }
+            }
+            Some(bypass) if cell.access != CallAccess::Allowed => {
+                let reason = format!("{bypass}; otherwise {}", cell.reason);
+                AccessCell { access: CallAccess::Partly, reason }
+            }
+            Some(_) | None => cell,
+        }
+    }
+
+    fn access_at_gateways(&mut self, callers: &[CallerInfo]) -> AccessCell {
+        let Self { rules, examples, checks_left } = self;
+        let Examples { methods, paths, has_opaque_port, .. } = &*examples;
+        let (service, rules) = (rules.service, &*rules);
         let mut allowed: Option<AuthzDecision<'_>> = None;
         let mut denied: Option<AuthzDecision<'_>> = None;
         let mut would_deny: Option<AuthzDecision<'_>> = None;
@@ -159,8 +199,9 @@ impl<'a> CallSamples<'a> {
                 };
                 *checks_left = left;
                 let operation = Operation { service, backend: service, http };
-                would_deny = would_deny.or_else(|| audit(snapshot, caller, &operation));
-                let decision = authorize(snapshot, caller, &operation);
+                would_deny =
+                    would_deny.or_else(|| audit(rules.snapshot_for(caller), caller, &operation));
+                let decision = rules.decide(caller, http);
                 if decision.code() == Some(Code::JwtRequired) {
                     return AccessCell { access: CallAccess::Partly, reason: decision.to_string() };
                 }
@@ -182,14 +223,17 @@ impl<'a> CallSamples<'a> {
     }
 }
 
-fn policies<'s>(snapshot: &'s Snapshot, service: &ServiceName) -> &'s [CompiledPolicy] {
+pub(super) fn policies<'s>(snapshot: &'s Snapshot, service: &ServiceName) -> &'s [CompiledPolicy] {
     match snapshot.access.get(service) {
         Some(Access::Policies(entry)) => &entry.policies,
         Some(Access::Unreadable) | None => &[],
     }
 }
 
-fn guardrails<'s>(snapshot: &'s Snapshot, service: &ServiceName) -> Option<&'s AccessGuardrails> {
+pub(super) fn guardrails<'s>(
+    snapshot: &'s Snapshot,
+    service: &ServiceName,
+) -> Option<&'s AccessGuardrails> {
     let Access::Policies(entry) = snapshot.access.get(service)? else { return None };
     Some(&entry.guardrails)
 }

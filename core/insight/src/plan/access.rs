@@ -6,6 +6,7 @@ use rialto_routing::authorize::{CallerInfo, Operation, authorize};
 use rialto_routing::choose::{HttpRequest, shares};
 use rialto_types::api::plan::{DenialExtent, DeniedCaller, ObservedCaller};
 use rialto_types::id::ServiceName;
+use rialto_types::snapshot::FallbackEntry;
 
 use super::budget::{DecisionBudget, Exhausted};
 use super::observed::Calls;
@@ -59,7 +60,28 @@ pub(super) fn new_denials(
     Ok(denials)
 }
 
+/// The fallback and its backends take the place of backends without endpoints.
 fn backends(
+    service: &ServiceName,
+    port: &SamplePort,
+    samples: &Samples,
+    scenario: &Scenario<'_>,
+) -> BTreeSet<ServiceName> {
+    let mut backends = routed_backends(service, port, samples, scenario);
+    let is_empty = |backend: &ServiceName| scenario.hosts(backend).is_empty();
+    let fallback = scenario.snapshot.traffic.get(service).and_then(|it| it.fallback.as_ref());
+    if let Some(FallbackEntry::Service(other)) = fallback.map(|it| &it.value)
+        && port.is_http
+        && backends.iter().any(is_empty)
+    {
+        backends.retain(|backend| !is_empty(backend));
+        backends.extend(routed_backends(other, port, samples, scenario));
+        backends.insert(other.clone());
+    }
+    backends
+}
+
+fn routed_backends(
     service: &ServiceName,
     port: &SamplePort,
     samples: &Samples,

@@ -40,6 +40,10 @@ fn directly_affected(
     lost: &BTreeSet<ClusterName>,
 ) -> BTreeSet<ServiceName> {
     let mut services = after.changed_services(before);
+    for hostname in after.changed_hosts(before) {
+        let entries = [before, after].into_iter().filter_map(|it| it.host(&hostname));
+        services.extend(entries.map(|entry| entry.service.clone()));
+    }
     for old in before.state().clusters() {
         let new = after.state().cluster(old.name).map(|cluster| cluster.spec);
         if new.is_some_and(|new| new.region != old.spec.region) {

@@ -16,6 +16,12 @@ use crate::limits;
 pub(super) enum Limitation {
     NotEvaluated,
     TooManyRules,
+    NewLimits,
+    NewFilters,
+    NewTokens,
+    OtherRequests,
+    IdleConnections,
+    IdleCallers,
     NoTraffic,
     Headless,
     NamedEndpoints,
@@ -36,68 +42,90 @@ impl Limitation {
         let mut services = Vec::from_iter(services);
         let names = abbreviate(&services, limits::PLAN_NAMES_MAX);
         services.truncate(limits::PLAN_NAMES_MAX);
-        let (kind, text) = self.describe();
-        Caveat { kind, services, text: format!("{text}: {names}.") }
+        Caveat { kind: self.kind(), services, text: format!("{}: {names}.", self.text()) }
     }
 
-    fn describe(self) -> (CaveatKind, &'static str) {
-        use CaveatKind::{Incomplete, NoTraffic, NotModelled, RequestDependent, UnknownHealth};
+    fn kind(self) -> CaveatKind {
         match self {
-            Self::NotEvaluated => {
-                (Incomplete, "The prediction reached its work limit before it had evaluated")
+            Self::NotEvaluated
+            | Self::TooManyRules
+            | Self::NewLimits
+            | Self::NewFilters
+            | Self::NewTokens
+            | Self::OtherRequests => CaveatKind::Incomplete,
+            Self::IdleConnections | Self::NoTraffic | Self::Headless => CaveatKind::NoTraffic,
+            Self::IdleCallers
+            | Self::NamedEndpoints
+            | Self::Deviation
+            | Self::LostCallers
+            | Self::OtherLimits
+            | Self::AuditMode
+            | Self::Filters
+            | Self::Affinity => CaveatKind::NotModelled,
+            Self::Conditions | Self::SeveralPorts | Self::Tokens => CaveatKind::RequestDependent,
+            Self::UnknownHealth => CaveatKind::UnknownHealth,
+        }
+    }
+
+    fn text(self) -> &'static str {
+        match self {
+            Self::NotEvaluated => "The prediction reached its work limit before it had evaluated",
+            Self::TooManyRules => "Only some of the ports, methods and paths were evaluated for",
+            Self::NewLimits => {
+                "The change sets a concurrency limit, an injected fault, or a rate limit by path, \
+                 header, bytes or usage; what it rejects is not predicted for"
             }
-            Self::TooManyRules => {
-                (Incomplete, "Only some of the ports, methods and paths were evaluated for")
+            Self::NewFilters => {
+                "The effect of a new timeout, redirect or rewrite is not predicted for"
             }
-            Self::NoTraffic => (NoTraffic, "No traffic was observed, so no caller is known, for"),
-            Self::Headless => {
-                (NoTraffic, "Calls to headless services bypass the gateways and are not observed")
+            Self::NewTokens => "The rules for tokens change, and metrics do not record tokens, for",
+            Self::OtherRequests => {
+                "Requests with certain methods, paths or headers would fail, and metrics do not \
+                 record whether any are sent, for"
             }
-            Self::NamedEndpoints => (
-                NotModelled,
-                "Calls to named endpoints stay with their endpoint, but are shown as balanced, for",
-            ),
-            Self::Conditions => (
-                RequestDependent,
+            Self::IdleConnections => {
+                "Access narrows, which also closes idle connections; those are not observed for"
+            }
+            Self::IdleCallers => {
+                "Access narrows, and callers that made no call in the window are not known, for"
+            }
+            Self::NoTraffic => "No traffic was observed, so no caller is known, for",
+            Self::Headless => "Calls to headless services bypass the gateways and are not observed",
+            Self::NamedEndpoints => {
+                "Calls to named endpoints stay with their endpoint, but are shown as balanced, for"
+            }
+            Self::Conditions => {
                 "Metrics do not record methods, paths or headers, so some requests may take other \
-                 route rules than shown",
-            ),
-            Self::SeveralPorts => (
-                RequestDependent,
-                "Metrics do not record ports, so calls are assumed to use all ports equally",
-            ),
+                 route rules than shown"
+            }
+            Self::SeveralPorts => {
+                "Metrics do not record ports, so calls are assumed to use all ports equally"
+            }
             Self::UnknownHealth => {
-                (UnknownHealth, "The endpoint health in some clusters is missing or outdated for")
+                "The endpoint health in some clusters is missing or outdated for"
             }
-            Self::Deviation => (
-                NotModelled,
+            Self::Deviation => {
                 "The observed calls went elsewhere than computed for today, as after a recent \
-                 change or during outlier ejection",
-            ),
-            Self::LostCallers => (
-                NotModelled,
-                "Calls from the lost clusters are assumed to stop; if their work moves to other \
-                 clusters, the load will be higher",
-            ),
-            Self::OtherLimits => (
-                NotModelled,
-                "Rate limits, concurrency limits and injected faults are not predicted, and may \
-                 reject more calls",
-            ),
-            Self::AuditMode => (
-                NotModelled,
-                "Policies in audit mode deny nothing; plan them without `mode` to see whom they \
-                 would deny",
-            ),
-            Self::Tokens => (
-                RequestDependent,
-                "Metrics do not record tokens, so callers are assumed to send a valid one with \
-                 suitable claims wherever a call needs a token",
-            ),
-            Self::Filters => (NotModelled, "Redirected and mirrored requests are not counted"),
-            Self::Affinity => {
-                (NotModelled, "Session affinity can divide the calls of few callers unevenly")
+                 change or during outlier ejection"
             }
+            Self::LostCallers => {
+                "Calls from the lost clusters are assumed to stop; if their work moves to other \
+                 clusters, the load will be higher"
+            }
+            Self::OtherLimits => {
+                "Bursts, rate limits by path, header, bytes or usage, concurrency limits and \
+                 injected faults are not predicted, and may reject more calls"
+            }
+            Self::AuditMode => {
+                "Policies in audit mode deny nothing; plan them without `mode` to see whom they \
+                 would deny"
+            }
+            Self::Tokens => {
+                "Metrics do not record tokens, so callers are assumed to send a valid one with \
+                 suitable claims wherever a call needs a token"
+            }
+            Self::Filters => "Redirected and mirrored requests are not counted",
+            Self::Affinity => "Session affinity can divide the calls of few callers unevenly",
         }
     }
 

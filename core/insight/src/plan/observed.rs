@@ -7,7 +7,7 @@ use rialto_control::liveness::AgentReport;
 use rialto_control::state::State;
 use rialto_control::traffic::MetricsWindow;
 use rialto_routing::authorize::CallerInfo;
-use rialto_types::id::{ClusterName, ServiceName};
+use rialto_types::id::{ClusterName, ServiceName, SpiffeId};
 use rialto_types::report::HealthSummary;
 use rialto_types::resource::cluster::ContactState;
 
@@ -22,7 +22,7 @@ pub struct Observations<'a> {
 }
 
 /// The calls of one caller to one service.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Calls {
     pub(super) caller: CallerInfo,
     pub(super) count: u64,
@@ -72,6 +72,15 @@ impl ObservedTraffic {
 
     pub(super) fn calls(&self, service: &ServiceName) -> &[Calls] {
         self.calls.get(service).map_or(&[], Vec::as_slice)
+    }
+
+    /// The calls of edge gateways to one service; `None` if there are none.
+    pub(super) fn of_edges(&self, service: &ServiceName) -> Option<Self> {
+        let is_edge =
+            |it: &&Calls| it.caller.identity.as_ref().is_some_and(SpiffeId::is_edge_caller);
+        let calls: Vec<Calls> = self.calls(service).iter().filter(is_edge).cloned().collect();
+        let has_gaps = self.has_gaps;
+        (!calls.is_empty()).then(|| Self { calls: [(service.clone(), calls)].into(), has_gaps })
     }
 
     pub(super) fn call_count(&self, services: &BTreeSet<ServiceName>) -> u64 {

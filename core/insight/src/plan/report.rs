@@ -78,6 +78,16 @@ impl<'a> Report<'a> {
         }
     }
 
+    /// Notes that callers lose access who may not have been observed.
+    pub(super) fn note_narrowed(&mut self, service: &ServiceName) {
+        let entry = self.before.snapshot.services.get(service);
+        if entry.is_some_and(|it| it.ports.iter().any(|port| !port.app_protocol.is_http())) {
+            self.note(Limitation::IdleConnections, service);
+        } else if !self.traffic.calls(service).is_empty() {
+            self.note(Limitation::IdleCallers, service);
+        }
+    }
+
     /// Adds the services that lose their last cluster, and notes those that nobody calls.
     pub(super) fn add_stranded(&mut self, group: &BTreeSet<ServiceName>) {
         let traffic = self.traffic;

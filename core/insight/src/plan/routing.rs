@@ -21,6 +21,7 @@ use rialto_types::snapshot::{FallbackEntry, Snapshot};
 
 use super::budget::{DecisionBudget, Exhausted};
 use super::observed::ObservedTraffic;
+use super::rate_limits::{self, Offer};
 use super::samples::{SamplePort, SampleRequest, Samples};
 use super::scenario::Scenario;
 use crate::limits;
@@ -88,6 +89,7 @@ pub(super) fn route(
             }
         }
     }
+    router.apply_rate_limits()?;
     router.settle()
 }
 
@@ -112,6 +114,8 @@ struct Demand {
     first_attempt: Vec<(ClusterName, f64)>,
     is_http: bool,
     rate: f64,
+    /// Empty unless a rate limit may apply.
+    callers: Vec<(CallerInfo, f64)>,
 }
 
 struct Router<'a> {
@@ -164,6 +168,9 @@ impl Router<'_> {
         self.flow(call).denied += total(&denied);
         let Scenario { health, observed, .. } = self.scenario;
         let table = self.scenario.table_at(&call.flow.1, &backend);
+        let policies = [service, &backend.service].map(|it| call.snapshot.traffic.get(it));
+        let is_limited = policies.into_iter().flatten().any(|it| !it.rate_limits().is_empty());
+        let limited = allowed.iter().filter(|_| is_limited);
         match shares::cluster_shares(call.snapshot, &table, health, &backend, &[], observed.now) {
             Ok(first_attempt) => self.demands.push(Demand {
                 flow: call.flow.clone(),
@@ -173,6 +180,7 @@ impl Router<'_> {
                 first_attempt,
                 is_http: call.port.is_http,
                 rate: total(&allowed),
+                callers: limited.map(|(caller, rate)| ((*caller).clone(), *rate)).collect(),
             }),
             // Only HTTP requests fall back, and only once.
             Err(error) if call.port.is_http && *service == call.flow.0 => {
@@ -211,6 +219,38 @@ impl Router<'_> {
 
     fn flow(&mut self, call: &Call<'_>) -> &mut Flow {
         self.unserved.flows.entry(call.flow.clone()).or_default()
+    }
+
+    /// Takes the calls over a rate limit out of the demands; they are not retried.
+    fn apply_rate_limits(&mut self) -> Result<(), Exhausted> {
+        let mut offers = Vec::new();
+        for Demand { service, backend, first_attempt, is_http, callers, .. } in &self.demands {
+            self.budget.spend(first_attempt.len() * callers.len())?;
+            let operation = Operation { service, backend: &backend.service, http: None };
+            for (cluster, share) in first_attempt {
+                offers.extend(callers.iter().map(|(caller, rate)| {
+                    let (is_http, rate) = (*is_http, rate * share);
+                    Offer { caller, operation, cluster, is_http, rate, rejection: None }
+                }));
+            }
+        }
+        rate_limits::apply(self.scenario, &mut offers);
+        let results: Vec<_> = offers.into_iter().map(|it| (it.rate, it.rejection)).collect();
+        let mut results = results.into_iter();
+        for demand in self.demands.iter_mut().filter(|demand| !demand.callers.is_empty()) {
+            let flow = self.unserved.flows.entry(demand.flow.clone()).or_default();
+            for (_, passed) in &mut demand.first_attempt {
+                *passed = 0.0;
+                for (rate, rejection) in results.by_ref().take(demand.callers.len()) {
+                    *passed += rate;
+                    rejection.into_iter().for_each(|(error, rate)| flow.fail(&error, rate));
+                }
+            }
+            demand.rate = demand.first_attempt.iter().map(|(_, passed)| passed).sum();
+            let whole = demand.rate.max(f64::MIN_POSITIVE);
+            demand.first_attempt.iter_mut().for_each(|(_, passed)| *passed /= whole);
+        }
+        Ok(())
     }
 
     /// What one cluster rejects adds to the load of others, so this repeats until nothing changes.

@@ -34,7 +34,21 @@ impl<'a> Scenario<'a> {
         observed: &'a ObservedHealth,
         lost: &BTreeSet<ClusterName>,
     ) -> Self {
-        let snapshot = compilation.snapshot_of(services);
+        Self::with_snapshot(compilation, compilation.snapshot_of(services), observed, lost)
+    }
+
+    /// The same scenario for an edge that has `service` as a `Service` backend.
+    pub(super) fn behind_edge(&self, service: &ServiceName) -> Self {
+        let snapshot = self.compilation.backend_snapshot(service);
+        Self::with_snapshot(self.compilation, snapshot, self.observed, &self.lost)
+    }
+
+    fn with_snapshot(
+        compilation: &'a Compilation,
+        snapshot: Snapshot,
+        observed: &'a ObservedHealth,
+        lost: &BTreeSet<ClusterName>,
+    ) -> Self {
         let mut health = Health::default();
         for (cluster, summaries) in &observed.summaries {
             // Agents report health checks only, so without a healthy endpoint the port is dead.

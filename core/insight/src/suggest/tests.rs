@@ -60,6 +60,14 @@ fn never_suggests_a_policy_that_allows_nobody() {
 }
 
 #[test]
+fn a_caller_that_never_had_a_valid_token_is_not_allowed() {
+    let mut rejected = call("reviews", "reviews", Some("stranger"), 3, 3);
+    rejected.counts.refused_by = [(Code::JwtRequired, 2), (Code::AccessDenied, 1)].into();
+    let text = suggest(&[], &[rejected], &SuggestionQuery::default());
+    assert!(text.contains("the policy would allow nobody"), "{text}");
+}
+
+#[test]
 fn ignores_calls_before_the_window() {
     let query = SuggestionQuery { over: Some(Duration::from_secs(2)), ..Default::default() };
     let calls = [call("reviews", "reviews", Some("page"), 1, 0)];

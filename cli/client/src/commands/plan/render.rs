@@ -48,6 +48,13 @@ fn object(object: &PlannedObject, style: Style) -> String {
 fn impact(impact: &Impact, format: OutputFormat, style: Style) -> String {
     let max = if format == OutputFormat::Wide { usize::MAX } else { limits::PLAN_ROWS_SHOWN_MAX };
     let mut out = Sections { text: String::new(), max, style };
+    out.add("Callers that would gain access", &impact.gains, |gains| {
+        let lines = gains.iter().map(|gain| {
+            let (line, reason) = (apply::describe_gain(gain), one_line(&gain.reason));
+            format!("{} {line}\n    {reason}\n", style.warning("!"))
+        });
+        lines.collect()
+    });
     out.add("Traffic that moves, in requests a second", &impact.moves, |it| moves(it, style));
     out.add("Load, in requests a second", &impact.loads, |it| loads(it, style));
     out.add("Callers that would be denied", &impact.denials, |it| lines(it, style, denial));
@@ -58,17 +65,28 @@ fn impact(impact: &Impact, format: OutputFormat, style: Style) -> String {
     out.add("Limits of this prediction", &notes, |notes| {
         notes.iter().map(|note| format!("{} {}\n", style.warning("!"), one_line(note))).collect()
     });
+    format!("{}\n{}\n", out.text, verdict(impact, style))
+}
+
+/// Says "No disruption" only of a prediction without limits.
+pub(super) fn verdict(impact: &Impact, style: Style) -> String {
     let services = pluralize(impact.services as usize, "service", "services");
-    let has = |kind: CaveatKind| impact.caveats.iter().any(|caveat| caveat.kind == kind);
-    let verdict = match impact.services {
-        0 if !has(CaveatKind::Incomplete) => "No service that you may read is affected.".to_owned(),
-        _ if impact.disruptive => style.bad(&format!("Disruptive; {services} affected.")),
-        _ if has(CaveatKind::Incomplete) => {
-            style.warning(&format!("Incomplete; {services} affected."))
-        }
-        _ => format!("No disruption of the observed traffic; {services} affected."),
-    };
-    format!("{}\n{verdict}\n", out.text)
+    let has_gains = !impact.gains.is_empty();
+    let gains = if has_gains { ", and callers gain access" } else { "" };
+    let mut kinds = impact.caveats.iter().map(|caveat| caveat.kind);
+    if impact.disruptive {
+        style.bad(&format!("Disruptive{gains}; {services} affected."))
+    } else if kinds.clone().any(|kind| kind == CaveatKind::Incomplete) {
+        style.warning(&format!("Incomplete{gains}; {services} affected."))
+    } else if has_gains {
+        style.warning(&format!("Callers gain access; {services} affected."))
+    } else if impact.services == 0 {
+        "No service that you may read is affected.".to_owned()
+    } else if kinds.any(|kind| kind != CaveatKind::Truncated) {
+        format!("No failure found, within the limits above; {services} affected.")
+    } else {
+        format!("No disruption of the observed traffic; {services} affected.")
+    }
 }
 
 struct Sections {

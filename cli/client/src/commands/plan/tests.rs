@@ -92,3 +92,12 @@ fn a_deletion_names_its_kind_and_may_use_the_default_namespace() {
     assert_eq!(parse("cluster/east"), Ok("Cluster east".into()));
     assert_eq!(parse("east").map_err(|error| error.exit), Err(Exit::Usage));
 }
+
+#[test]
+fn only_a_prediction_without_limits_says_no_disruption() {
+    let mut impact = Impact { disruptive: false, ..rehearsal().impact };
+    let verdict = |impact: &Impact| render::verdict(impact, Style::default());
+    assert_eq!(verdict(&impact), "No failure found, within the limits above; 2 services affected.");
+    impact.caveats.clear();
+    assert_eq!(verdict(&impact), "No disruption of the observed traffic; 2 services affected.");
+}

@@ -15,6 +15,7 @@ use rialto_types::report::HealthSummary;
 use rialto_types::resource::cluster::{ComponentContact, ContactState};
 use rialto_types::traffic::{TrafficCounts, TrafficKey, TrafficRecord, TrafficReport};
 
+use crate::access_review::Reviewer;
 use crate::plan::{Observations, plan, rehearse};
 use crate::visibility::Visibility;
 
@@ -43,6 +44,11 @@ impl PlanFixture {
             ["mute", cluster] => drop(self.traffic.remove(&parse::<ClusterName>(cluster))),
             ["user", name] => {
                 self.user = Some(UserInfo { actor: format!("user:{name}"), ..UserInfo::default() });
+            }
+            ["who-can-call", service] => {
+                let user = UserInfo::admin();
+                let reviewer = Reviewer::new(&self.session.state, &user);
+                return reviewer.who_can_call(&parse(service), None).expect("a service").summary;
             }
             ["rehearse", ref lost @ ..] => return render(&self.rehearse(lost)),
             ["plan", ..] => {
@@ -138,7 +144,8 @@ impl PlanFixture {
 
 pub(super) fn identity(cluster: &str, workload: &str) -> SpiffeId {
     let (namespace, account) = workload.split_once('/').expect("NAMESPACE/ACCOUNT");
-    parse(&format!("spiffe://{cluster}.rialto/ns/{namespace}/sa/{account}"))
+    let kind = if account.starts_with("gateway/") { "" } else { "sa/" };
+    parse(&format!("spiffe://{cluster}.rialto/ns/{namespace}/{kind}{account}"))
 }
 
 pub(super) fn render(impact: &Impact) -> String {
@@ -172,6 +179,9 @@ pub(super) fn render(impact: &Impact) -> String {
     }
     for it in &impact.denials {
         lines.push(format!("denied {:?} of {}: {}", it.extent, caller(&it.caller), it.reason));
+    }
+    for it in &impact.gains {
+        lines.push(format!("gain {}: {} may send {}", it.service, it.callers, it.requests));
     }
     for it in &impact.failures {
         let rates = change(it.requests_per_second);
