@@ -10,7 +10,9 @@ use rialto_control::rbac::Permissions;
 use rialto_control::state::State;
 use rialto_control::status;
 use rialto_insight::causes::group_checks;
-use rialto_insight::check::{CaStatus, CheckInput, InternalStatus, StoredObjects};
+use rialto_insight::check::{
+    CaStatus, CheckInput, InternalStatus, StoredObjects, check_upgrade_effects,
+};
 use rialto_insight::origins::add_origins;
 use rialto_insight::visibility::Visibility;
 use rialto_rest::secret::TokenSecret;
@@ -156,14 +158,14 @@ impl DiagnosticsService {
         let items = priority.run_blocking(move || {
             let mut failing = federation.failing_services();
             failing.retain(|row| visibility.sees_services_in(&row.namespace));
-            let window = federation.metrics_window();
+            let window = federation.metrics_window().map(|it| visibility.window(it));
             let mut seen = CheckInput {
                 status,
                 stored: upgrade
                     .is_some()
                     .then(|| StoredObjects::from_state(&state, &gathered.merged)),
                 upgrade,
-                traffic: window.map(|it| visibility.window(it).links_only(over)),
+                traffic: window.as_ref().map(|it| it.links_only(over)),
                 failing_services: failing,
                 internal: InternalStatus { group_size, ..internal_status(&state, gathered) },
             };
@@ -171,7 +173,9 @@ impl DiagnosticsService {
                 // A node's findings name its files, and any cluster.
                 seen.internal.nodes.clear();
             }
-            seen.check(env!("CARGO_PKG_VERSION"), now)
+            let mut items = seen.check(env!("CARGO_PKG_VERSION"), now);
+            items.extend(window.iter().flat_map(|it| check_upgrade_effects(&state, it)));
+            items
         });
         Ok(CheckReport { items: items.await })
     }

@@ -29,8 +29,10 @@ mod services;
 mod stateful;
 mod statements;
 pub mod text;
+mod upgrade;
 
 pub use internal::{CaStatus, InternalStatus};
+pub use upgrade::check_upgrade_effects;
 
 /// The data that the checks inspect.
 #[derive(Debug, Clone)]

@@ -1,10 +1,13 @@
+use rialto_control::compile::Compilation;
 use rialto_control::liveness::LivenessReport;
 use rialto_control::testing::session::StateFixture;
+use rialto_routing::authorize::CallerInfo;
 use rialto_routing::testing::transcript;
+use rialto_routing::testing::world::parse;
 use rialto_types::rbac::UserInfo;
 use serde_json::json;
 
-use crate::check::{CheckInput, StoredObjects, text};
+use crate::check::{CheckInput, StoredObjects, text, upgrade};
 use crate::limits;
 use crate::visibility::Visibility;
 
@@ -55,6 +58,39 @@ fn a_team_sees_only_its_own_statements_and_not_the_grant_behind_them() {
         (newest.summary.as_str(), newest.changes.len()),
         ("changed what clusters may state", 1)
     );
+}
+
+#[test]
+fn an_unfinished_upgrade_changes_no_entry_and_names_the_edges_that_it_will_refuse() {
+    let mut fixture = StateFixture::default();
+    for line in [
+        "bootstrap 1 demo 8",
+        "put Cluster home {}",
+        "report home 1.1 service shop/a http:80 exported service b/closed http:80 \
+         service b/limited http:80 service b/open http:80",
+        r#"put Workspace shop {"namespaces": ["shop"], "tenant": "retail"}"#,
+        r#"put Guardrail apart {"scope": "federation", "isolation": {}}"#,
+        r#"put AccessPolicy b/a {"targetRefs": [@closed], "action": "ALLOW"}"#,
+        r#"put TrafficPolicy b/a {"targetRefs": [@limited], "limits": [{"requests": 1}]}"#,
+    ] {
+        fixture.run(line);
+    }
+    let before = Compilation::new(&fixture.state, &Compilation::default());
+    let upgraded = Compilation::new(&fixture.state.upgraded(), &before);
+    let identity = Some(parse("spiffe://home.rialto/ns/shop/gateway/public"));
+    let edge = CallerInfo { identity, cluster: parse("home"), address: None };
+    let warning =
+        |service| upgrade::check_edge(&upgraded, &parse(service), &edge).map(|it| it.text);
+    for (service, effect) in
+        [("shop/a", "Guardrail `apart`"), ("b/closed", "AccessPolicies"), ("b/limited", "limits")]
+    {
+        assert!(warning(service).expect(service).contains(effect), "{service}");
+    }
+    assert_eq!(warning("b/open"), None);
+    let added = ["exposure", "access/b/closed", "traffic/b/limited"];
+    assert_eq!(added.map(|it| fixture.run("compile home").contains(it)), [false; 3]);
+    fixture.run("finish-upgrade");
+    assert_eq!(added.map(|it| fixture.run("compile home").contains(it)), [true; 3]);
 }
 
 fn federation() -> StateFixture {
