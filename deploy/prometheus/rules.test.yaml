@@ -7,6 +7,7 @@ tests:
   input_series:
   - {series: 'rialto_gateway_requests_total{service="books/reviews", result="ok", instance="a"}', values: '0+90x20'}
   - {series: 'rialto_gateway_requests_total{service="books/reviews", result="error", instance="a"}', values: '0+10x20'}
+  - {series: 'rialto_gateway_requests_total{service="books/reviews", result="refused", instance="a"}', values: '0+900x20'}
   - {series: 'rialto_gateway_requests_total{service="books/details", result="ok", instance="a"}', values: '0+99x20'}
   - {series: 'rialto_gateway_requests_total{service="books/details", result="error", instance="a"}', values: '0+1x20'}
   alert_rule_test:
@@ -87,3 +88,24 @@ tests:
       exp_annotations:
         summary: "`rialto check` fails for agent east"
         runbook: "Run `rialto check`, or open the web UI's overview, to see the problem and how to fix it."
+- name: refused callers, failed listeners and expired certificates page, their warnings do not
+  interval: 1m
+  input_series:
+  - {series: 'rialto_check_problems{level="failed", subject="callers of books/web"}', values: '1x20'}
+  - {series: 'rialto_check_problems{level="warning", subject="callers of books/cart"}', values: '1x20'}
+  - {series: 'rialto_check_problems{level="failed", subject="Gateway shop/public, listener https of east"}', values: '1x20'}
+  - {series: 'rialto_check_problems{level="failed", subject="registry of east"}', values: '1x20'}
+  - {series: 'rialto_gateway_callers_expired{instance="a"}', values: '1x20'}
+  - {series: 'rialto_gateway_callers_expired{instance="b"}', values: '0x20'}
+  - {series: 'rialto_gateway_edge_certificate_expiry_timestamp_seconds{file="past"}', values: '60x20'}
+  - {series: 'rialto_gateway_edge_certificate_expiry_timestamp_seconds{file="soon"}', values: '86400x20'}
+  - {series: 'rialto_gateway_edge_certificate_expiry_timestamp_seconds{file="later"}', values: '8640000x20'}
+  promql_expr_test:
+  - expr: count without (alertstate) (ALERTS{alertstate="firing", alertname!~"RialtoCheck.*"})
+    eval_time: 12m
+    exp_samples:
+    - {labels: '{alertname="RialtoCallersRefused", severity="critical", subject="callers of books/web"}', value: 1}
+    - {labels: '{alertname="RialtoListenerFails", severity="critical", subject="Gateway shop/public, listener https of east"}', value: 1}
+    - {labels: '{alertname="RialtoCallerIdentitiesExpired", severity="critical", instance="a"}', value: 1}
+    - {labels: '{alertname="RialtoEdgeCertificateExpired", severity="critical", file="past"}', value: 1}
+    - {labels: '{alertname="RialtoEdgeCertificateExpiresSoon", severity="warning", file="soon"}', value: 1}

@@ -7,13 +7,47 @@ groups:
   - alert: RialtoRequestsFail
     expr: |
       sum by (service) (rate(rialto_gateway_requests_total{result="error"}[5m]))
-        / sum by (service) (rate(rialto_gateway_requests_total[5m])) > 0.05
-      and sum by (service) (increase(rialto_gateway_requests_total[5m])) > 100
+        / sum by (service) (rate(rialto_gateway_requests_total{result!="refused"}[5m])) > 0.05
+      and sum by (service) (increase(rialto_gateway_requests_total{result!="refused"}[5m])) > 100
     for: 5m
     labels: {severity: critical}
     annotations:
       summary: "{{ $value | humanizePercentage }} of requests to {{ $labels.service }} are failing"
       runbook: "Run `rialto describe service {{ $labels.service }}` to see which cluster's endpoints are failing and what changed last. `rialto revert` undoes a change; `rialto drain CLUSTER` moves traffic away from a cluster."
+  - alert: RialtoCallersRefused
+    expr: max by (subject) (rialto_check_problems{level="failed", subject=~"callers of .*"}) > 0
+    for: 2m
+    labels: {severity: critical}
+    annotations:
+      summary: "{{ $labels.subject }} were served and are now refused"
+      runbook: "Run `rialto check` to see who is refused and why, and `rialto history` to see what changed. `rialto revert` undoes a change. If the refusal is intended, stop the callers."
+  - alert: RialtoCallerIdentitiesExpired
+    expr: rialto_gateway_callers_expired == 1
+    for: 1m
+    labels: {severity: critical}
+    annotations:
+      summary: "gateway {{ $labels.instance }} no longer knows who its callers are"
+      runbook: "It has had no agent for `callerGrace`, so policies that name callers refuse new connections. Start the cluster's agent, or find out why the gateway cannot reach it."
+  - alert: RialtoListenerFails
+    expr: max by (subject) (rialto_check_problems{level="failed", subject=~"(Gateway .*|edge gateways|listeners|certificates) of .*"}) > 0
+    for: 2m
+    labels: {severity: critical}
+    annotations:
+      summary: "clients cannot connect: {{ $labels.subject }}"
+      runbook: "Run `rialto check` to see the listener and the cause: no edge is running, a port is taken, listeners conflict, or a certificate is unusable."
+  - alert: RialtoEdgeCertificateExpiresSoon
+    expr: (rialto_gateway_edge_certificate_expiry_timestamp_seconds - time() > 0) < 7 * 86400
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: "certificate {{ $labels.file }} of edge {{ $labels.instance }} expires within a week"
+      runbook: "Renew the Secret or files that the listener's `certificateRefs` name. The edge loads them without a restart."
+  - alert: RialtoEdgeCertificateExpired
+    expr: rialto_gateway_edge_certificate_expiry_timestamp_seconds <= time()
+    labels: {severity: critical}
+    annotations:
+      summary: "certificate {{ $labels.file }} of edge {{ $labels.instance }} has expired"
+      runbook: "Clients reject it. Renew the Secret or files that the listener's `certificateRefs` name; `rialto check` says why a new one was not loaded."
   - alert: RialtoNoEndpointServes
     expr: |
       sum by (instance) (rialto_agent_endpoints{health="healthy"}) == 0

@@ -57,8 +57,12 @@ fn collect(name: &str, value: &Value, found: &mut Vec<String>) {
 
 /// The package that has a metric, and the name by which it registers it.
 fn home(metric: &str) -> (&'static str, &str) {
-    let parts =
-        [("agent", "rialto_agent_"), ("gateway", "rialto_gateway_"), ("dns", "rialto_dns_")];
+    let parts = [
+        ("agent", "rialto_agent_"),
+        ("gateway", "rialto_gateway_edge_"),
+        ("gateway", "rialto_gateway_"),
+        ("dns", "rialto_dns_"),
+    ];
     let own = parts.iter().find_map(|(part, prefix)| Some((*part, metric.strip_prefix(prefix)?)));
     let (part, name) = own.unwrap_or(("bridge", metric.strip_prefix("rialto_").unwrap_or(metric)));
     let name = ["_total", "_bucket"].iter().find_map(|end| name.strip_suffix(end)).unwrap_or(name);
@@ -70,11 +74,11 @@ fn every_metric_of_the_alerts_and_dashboards_exists() {
     let sources = sources();
     let is_there = |metric: &str| {
         let (part, name) = home(metric);
-        let quoted = format!("\"{name}\"");
+        let quoted = [format!("\"{name}\""), format!("\"{name}_seconds\"")];
         sources.iter().any(|File { path, text, .. }| {
             let is_home =
                 path.starts_with(&format!("{part}/src/")) || path.contains("wire/src/admin");
-            is_home && text.contains(&quoted)
+            is_home && quoted.iter().any(|it| text.contains(it))
         })
     };
     let is_part = |c: char| c.is_ascii_alphanumeric() || c == '_';

@@ -48,7 +48,15 @@ export function objectLink({ kind, namespace, name }: Ref) {
 }
 
 /** Components and links, which are not stored objects. Their cluster's page shows them, if any. */
-const KINDS_WITHOUT_PAGE = new Set(['Agent', 'Gateway', 'DnsProxy', 'Member', 'Link', 'JoinToken']);
+const KINDS_WITHOUT_PAGE = new Set([
+  'Agent',
+  'Gateway',
+  'DnsProxy',
+  'Member',
+  'Link',
+  'Check',
+  'JoinToken',
+]);
 
 export function RefLink({ of, text }: { of: Ref; text?: string }) {
   const name = text ?? refName(of);

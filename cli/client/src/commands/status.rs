@@ -122,10 +122,11 @@ fn render_clusters(status: &FederationStatus, health: Option<&Health>) -> String
     ]);
     for cluster in &status.clusters {
         let card = health.and_then(|it| it.clusters.iter().find(|it| it.name == cluster.name));
-        let traffic = match card.map_or(Level::Unknown, |card| card.level) {
+        let traffic = match card.map(|card| card.level) {
             _ if cluster.drained => "drained",
-            Level::Healthy => "normal",
-            level => level.as_str(),
+            Some(Level::Healthy) => "normal",
+            Some(level) => level.as_str(),
+            None => Level::Unknown.as_str(),
         };
         table.add_row(vec![
             cluster.name.to_string(),

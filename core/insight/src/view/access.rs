@@ -65,6 +65,17 @@ fn with_guardrails(mut view: AccessView, guardrails: &AccessGuardrails) -> Acces
     let isolating = guardrails.isolation.iter();
     let isolating = isolating.map(|it| denies(&it.guardrail, format!("{ISOLATED}: everything")));
     let mut listed: Vec<PolicyView> = isolating.collect();
+    listed.extend(guardrails.exposure.iter().map(|it| {
+        let mut admitted: Vec<String> =
+            it.gateways.iter().map(|it| format!("Gateway {it}")).collect();
+        // The namespaces may be of teams that the reader cannot see.
+        admitted.extend(it.namespaces.first().map(|_| "the exempt workspaces' Gateways".into()));
+        let except = if admitted.is_empty() { "" } else { ", except through " };
+        denies(
+            &it.guardrail,
+            format!("outside clients{except}{}: everything", admitted.join(" or ")),
+        )
+    }));
     if let Some(name) = guardrails.deny_by_default.as_ref().filter(|_| view.open) {
         view.text = format!("Guardrail {name} denies all calls until an ALLOW policy selects it");
         listed = vec![denies(name, "everybody: everything".into())];

@@ -1,3 +1,4 @@
+mod reports;
 mod show;
 
 use show::ViewFixture;

@@ -2,7 +2,7 @@ use rialto_control::liveness::{AgentReport, LivenessReport};
 use rialto_control::state::Action;
 use rialto_control::testing::session::StateFixture;
 use rialto_types::error::Code;
-use rialto_types::finding::{AgentDiagnostics, Finding, FindingLevel};
+use rialto_types::finding::{AgentDiagnostics, Finding, FindingLevel, FindingOwner};
 use rialto_types::resource::cluster::{ComponentContact, ContactState};
 
 use super::*;
@@ -149,8 +149,12 @@ fn a_user_sees_their_own_refusals_without_hidden_objects() {
 #[test]
 fn findings_keep_their_text_only_for_visible_services() {
     let finding = |about| Finding::new(about, FindingLevel::Warning, format!("{about}: ledger"));
-    let findings =
-        ["service books/reviews", "service ledger/vault", "registry"].map(finding).into();
+    let unowned =
+        ["service books/reviews", "service ledger/vault", "HTTPRoute ledger/a", "registry"];
+    let owned = ["books", "ledger"].map(|namespace| {
+        finding("JWT keys").with_owner(FindingOwner::Namespace(namespace.parse().expect("a name")))
+    });
+    let findings = unowned.map(finding).into_iter().chain(owned).collect();
     let version = String::new();
     let agent = AgentReport {
         cluster: "east".parse().expect("a name"),
@@ -172,7 +176,22 @@ fn findings_keep_their_text_only_for_visible_services() {
     let findings = seen.agents.remove(0).examined.expect("diagnostics").findings;
     let texts: Vec<_> =
         findings.iter().map(|it| (&*it.about, it.text.contains("ledger"))).collect();
-    assert_eq!(texts, [("service books/reviews", true), ("registry", false)]);
+    assert_eq!(texts, [("service books/reviews", true), ("registry", false), ("JWT keys", true)]);
+}
+
+#[test]
+fn a_clusters_imports_name_other_teams_services_only_to_those_who_may_write_it() {
+    let mut fixture = federation();
+    fixture.run(r#"put RoleBinding own {"role": "operator", "scope": "cluster:east", "subjects": ["user:ada"]}"#);
+    fixture.run(r#"put Cluster east {"imports": {"mode": "Requested", "always": ["books/reviews", "ledger/vault"]}}"#);
+    let always = |user| {
+        let change = visibility(&fixture, user).history(1).items.remove(0).changes.remove(0);
+        change.after.expect("a Cluster").spec["imports"]["always"].to_string()
+    };
+    assert_eq!(always("ann"), r#"["books/reviews"]"#);
+    for user in ["vic", "ada"] {
+        assert_eq!(always(user), r#"["books/reviews","ledger/vault"]"#, "{user}");
+    }
 }
 
 fn plan_revert(fixture: &StateFixture, name: &str, to: Revision) -> Result<Action, Code> {

@@ -195,6 +195,9 @@ function Failover({ page }: { page: ServicePage }) {
     >
       <div className="ladder">
         {page.failover.perCluster.length === 0 && <p className="dim">No cluster calls it yet.</p>}
+        {page.routes.some(({ matches }) => matches.length > 0) && (
+          <p className="dim small">For calls that take the route’s least specific rule.</p>
+        )}
         {page.failover.perCluster.map(({ from, order }) => (
           <div key={from}>
             <h3>

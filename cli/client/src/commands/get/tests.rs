@@ -143,3 +143,18 @@ fn every_kind_has_columns_and_a_hint_when_empty() {
         assert!(empty_message(kind, None).contains("`rialto "), "{kind}");
     }
 }
+
+#[test]
+fn a_service_without_a_reported_level_is_unknown() {
+    let service = |name| {
+        let metadata = json!({"namespace": "books", "name": name});
+        let document =
+            json!({"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": {}});
+        serde_json::from_value(document).expect("a document")
+    };
+    let levels = [("books/a".to_owned(), super::Level::Failing)].into();
+    let (items, printer) = (["a", "b"].map(service), printer(OutputFormat::Table));
+    let (table, _) = super::render_table(Kind::Service, &items, Some(&levels), &printer);
+    let last: Vec<_> = table.lines().filter_map(|line| line.split(' ').next_back()).collect();
+    assert_eq!(last, ["HEALTH", "failing", "unknown"]);
+}

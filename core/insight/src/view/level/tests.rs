@@ -1,6 +1,4 @@
-use rialto_types::view::Level;
-
-use super::CallCounts;
+use super::*;
 
 #[test]
 fn failures_affect_health_even_with_few_requests() {
@@ -16,4 +14,20 @@ fn failures_affect_health_even_with_few_requests() {
     assert_eq!(judged(20, 10), expected(Level::Failing, "50 % of requests fail"));
     assert_eq!(judged(100, 2), expected(Level::Degraded, "2.0 % of requests fail"));
     assert_eq!(judged(100, 1), None);
+}
+
+#[test]
+fn endpoints_from_a_registry_that_cannot_be_read_are_unknown() {
+    let cell = ClusterCell {
+        cluster: &"vms".parse().expect("a name"),
+        is_exported: true,
+        is_drained: false,
+        is_agent_connected: true,
+        is_source_failing: true,
+        gateways: GatewayPresence::Connected,
+        endpoints: Some((2, 2)),
+        calls: CallCounts::default(),
+    };
+    let unknown = (Level::Unknown, "vms: its registry cannot be read".to_owned());
+    assert_eq!(service_level(&[cell], &[], None), unknown);
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use rialto_control::liveness::AgentReport;
 use rialto_control::testing::session::StateFixture;
 use rialto_types::api::{MemberRole, MemberStatus};
-use rialto_types::finding::{AgentDiagnostics, Finding, FindingLevel};
+use rialto_types::finding::{AgentDiagnostics, Finding, FindingLevel, FindingOwner};
 use rialto_types::id::{ClusterName, ServiceName};
 use rialto_types::report::HealthSummary;
 use rialto_types::resource::cluster::{ComponentContact, ContactState, SubscriberStatus};
@@ -16,6 +16,8 @@ use rialto_types::view::service::HealthReason;
 use rialto_types::view::services::ServiceRow;
 use rialto_types::view::{LevelCounts, Ref, changes, service, services, topology};
 
+use super::reports::ReportFixture;
+use crate::check::{check_workloads, text::render};
 use crate::view::stats::FlowStats;
 use crate::view::{
     self, Catalog, ClusterPageQuery, FederationView, LevelHistory, ViewLiveness, ViewMetrics,
@@ -28,6 +30,7 @@ pub(crate) struct ViewFixture {
     liveness: ViewLiveness,
     metrics: ViewMetrics,
     since: LevelHistory,
+    reports: ReportFixture,
 }
 
 impl ViewFixture {
@@ -45,6 +48,10 @@ impl ViewFixture {
             }
             ["flow", from, ref rest @ ..] => self.flow(from, rest),
             ["link", from, to, ref rest @ ..] => self.link(from, to, rest),
+            ["calls", seconds, ref flows @ ..] => {
+                self.metrics = self.reports.add(&mut self.session, seconds, flows);
+            }
+            ["health"] => return self.health(),
             ["calm"] => self.metrics = ViewMetrics::default(),
             ["finds", cluster, level, ref rest @ ..] => {
                 self.add_finding(cluster, level, &rest.join(" "))
@@ -74,6 +81,20 @@ impl ViewFixture {
     fn federation_view(&self) -> FederationView {
         let catalog = Arc::new(Catalog::new(&self.session.state, &Catalog::default()));
         FederationView::new(catalog, self.liveness.clone(), self.metrics.clone(), self.session.now)
+    }
+
+    /// The headline and attention items, and what `rialto check` says at the same moment.
+    fn health(&self) -> String {
+        let (view, state) = (self.federation_view(), &self.session.state);
+        let mut overview = view.overview(state, &self.since, &Default::default()).expect("a view");
+        view::add_checks(&mut overview, check_workloads(state, &view, self.session.now), 100);
+        let mut text = format!("{}: {}\n", overview.level.as_str(), overview.sentence);
+        for item in overview.attention {
+            text += &format!("- {} {}: {}\n", item.level.as_str(), item.title, item.detail);
+            text.extend(item.why.iter().map(|why| format!("    why: {why}\n")));
+        }
+        overview.checks.iter_mut().for_each(|check| check.fix = None);
+        text + &render(&overview.checks, |_, text| text.to_owned()).replace("\n\n", "\n")
     }
 
     fn member(&mut self, name: &str, role: &str) {
@@ -145,7 +166,9 @@ impl ViewFixture {
             _ => FindingLevel::Failed,
         };
         let words: Vec<&str> = text.split(": ").collect();
-        let finding = Finding::new(words[0], level, words[1]);
+        let mut finding = Finding::new(words[0], level, words[1]);
+        let imported = words[0].strip_prefix("import ").and_then(|name| name.parse().ok());
+        finding.owner = imported.map(FindingOwner::Service);
         examined.findings.push(match words.get(2) {
             Some(fix) => finding.with_fix(*fix),
             None => finding,

@@ -1,0 +1,64 @@
+//! The traffic reports of one gateway in `east`, on their way through a control plane node.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use rialto_control::testing::session::StateFixture;
+use rialto_control::traffic::{GatewayKey, MetricsStore, MetricsWindow, WindowSources};
+use rialto_types::error::Code;
+use rialto_types::traffic::{TrafficCounts, TrafficKey, TrafficRecord, TrafficReport};
+
+use crate::view::{CallerHistory, Catalog, ViewMetrics};
+
+#[derive(Default)]
+pub(super) struct ReportFixture {
+    store: Option<MetricsStore>,
+    callers: CallerHistory,
+    end_ms: u64,
+}
+
+impl ReportFixture {
+    /// `calls SECONDS [ACCOUNT|- SERVICE COUNT served|failed|CODE]...`: a report, that much later.
+    #[expect(clippy::disallowed_methods, reason = "a starting point; only differences count")]
+    pub(super) fn add(
+        &mut self,
+        session: &mut StateFixture,
+        seconds: &str,
+        flows: &[&str],
+    ) -> ViewMetrics {
+        let passed_ms = seconds.parse::<u64>().expect("seconds") * 1000;
+        self.end_ms += passed_ms;
+        session.now.unix_ms += passed_ms;
+        let store = self.store.get_or_insert_with(|| MetricsStore::new(Instant::now()));
+        let now = store.origin + Duration::from_millis(self.end_ms);
+        let (end_ms, entries) = (self.end_ms, flows.chunks(4).map(record).collect());
+        let report = TrafficReport { end_ms, span_ms: 2_000, entries, ..TrafficReport::default() };
+        let (cluster, id) = ("east".parse().expect("a name"), "gw-1".parse().expect("an id"));
+        store.push(GatewayKey { cluster, id }, report, now).expect("in order");
+        let sources = WindowSources { stores: &[store], expected: [].into(), unreachable: vec![] };
+        let window = MetricsWindow::merge(&sources, now);
+        let catalog = Catalog::new(&session.state, &Catalog::default());
+        let refused = self.callers.observe(&window, &catalog, session.now);
+        ViewMetrics { refused, ..ViewMetrics::new(Arc::new(window), &catalog) }
+    }
+}
+
+fn record(words: &[&str]) -> TrafficRecord {
+    let [account, service, count, outcome] = words[..] else { panic!("a flow: {words:?}") };
+    let (requests, code) = (count.parse().expect("a count"), Code::from_text(outcome));
+    let caller = format!("spiffe://east.rialto/ns/books/sa/{account}");
+    let key = TrafficKey {
+        service: service.parse().expect("a service"),
+        backend: None,
+        cluster: code.is_none().then(|| "east".parse().expect("a name")),
+        caller: (account != "-").then(|| caller.parse().expect("an identity")),
+    };
+    let counts = TrafficCounts {
+        requests,
+        errors: if outcome == "failed" { requests } else { 0 },
+        refused: code.map_or(0, |_| requests),
+        refused_by: code.map(|code| (code, requests)).into_iter().collect(),
+        ..TrafficCounts::default()
+    };
+    TrafficRecord { key, counts }
+}
