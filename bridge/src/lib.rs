@@ -62,6 +62,7 @@ mod traffic;
 mod trust;
 mod ui;
 mod views;
+mod watch_permits;
 
 pub use config::Config;
 pub use run::run;

@@ -14,6 +14,10 @@ pub(crate) const CERTIFICATE_TTL_MAX: Duration = Duration::from_secs(30 * 24 * 3
 
 /// Concurrent watches on one node.
 pub(crate) const REST_WATCHES_MAX: usize = 1_000;
+/// The last of them are for users with a grant in the whole federation, who repair it.
+pub(crate) const REST_WATCHES_RESERVED: usize = 100;
+/// Those of one workspace, tenant or cluster: a few browser tabs for each of fifty people.
+pub(crate) const SCOPE_WATCHES_MAX: usize = 200;
 
 // web UI
 

@@ -1,6 +1,6 @@
 //! The Prometheus metrics of a control plane node.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use prometheus_client::encoding::EncodeLabelSet;
@@ -10,17 +10,16 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::{Registry, Unit};
 use rialto_types::api::check::{CheckLevel, CheckOutcome};
-use rialto_types::error::{Code, Problem};
 use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::resource::rollout::RolloutPhase;
 use rialto_wire::admin::{IdentityMetrics, encode_metrics};
 use rialto_wire::identity::Identity;
 use rialto_wire::otlp::ExportMetrics;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::limits;
 use crate::mutex::lock;
 use crate::raft::{RaftRole, RaftStatus};
+use crate::watch_permits::WatchPermits;
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct ResultLabel {
@@ -39,13 +38,13 @@ struct CheckLabels {
     subject: String,
 }
 
-/// The metrics, and the semaphore that limits open watches.
+/// The metrics, and the permits that limit open watches.
 #[derive(Debug)]
 pub(crate) struct Metrics {
     registry: Mutex<Registry>,
     proposals: Family<ResultLabel, Counter>,
     proposal_seconds: Histogram,
-    watch_permits: Arc<Semaphore>,
+    pub(crate) watch_permits: WatchPermits,
     watches_open: Gauge,
     term: Gauge,
     applied: Gauge,
@@ -90,7 +89,7 @@ impl Metrics {
             otlp_export: exported,
             proposals,
             proposal_seconds,
-            watch_permits: Arc::new(Semaphore::new(limits::REST_WATCHES_MAX)),
+            watch_permits: WatchPermits::default(),
             watches_open: gauge(&mut registry, "api_watchers", "Watches open"),
             term: gauge(&mut registry, "raft_term", "The current term"),
             applied: gauge(&mut registry, "raft_applied_index", "The last applied entry"),
@@ -116,18 +115,11 @@ impl Metrics {
         self.traffic_reports.get_or_create(&ResultLabel { result }).inc();
     }
 
-    /// Fails if the limit of open watches is reached.
-    pub(crate) fn acquire_watch(&self) -> Result<OwnedSemaphorePermit, Problem> {
-        self.watch_permits.clone().try_acquire_owned().map_err(|_| {
-            let text = format!("{} watches are open already", limits::REST_WATCHES_MAX);
-            Problem::new(Code::Overloaded, text)
-        })
-    }
-
     pub(crate) fn watch_limit_finding(&self) -> Option<Finding> {
-        (self.watch_permits.available_permits() == 0).then(|| {
-            let limit = limits::REST_WATCHES_MAX;
-            let text = format!("{limit} are open, so new ones are refused, also the web UI's");
+        let open = self.watch_permits.open();
+        (open >= limits::REST_WATCHES_MAX - limits::REST_WATCHES_RESERVED).then(|| {
+            let text =
+                format!("{open} are open, so new ones are refused for teams, also the web UI's");
             Finding::new("watches", FindingLevel::Warning, text)
                 .with_fix("close unused watches, or spread their clients over the nodes")
         })
@@ -160,7 +152,7 @@ impl Metrics {
             let label = PhaseLabel { phase: phase.as_str() };
             self.rollouts.get_or_create(&label).set(i64::try_from(count).unwrap_or(i64::MAX));
         }
-        let open = limits::REST_WATCHES_MAX - self.watch_permits.available_permits();
+        let open = self.watch_permits.open();
         self.watches_open.set(i64::try_from(open).unwrap_or(i64::MAX));
         encode_metrics(&registry)
     }

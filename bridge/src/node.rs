@@ -30,6 +30,7 @@ use crate::raft::transport::forward::LeaderForwarder;
 use crate::raft::{self, Raft, RaftRole};
 use crate::state_hash::StateHasher;
 use crate::store::{CommandOutcome, Store};
+use crate::watch_permits::WatchPermit;
 
 /// This node's place in the control plane; one per process. It knows none of the services.
 #[derive(Debug)]
@@ -111,6 +112,10 @@ impl Node {
         if let Err(error) = self.commit(actor.to_owned(), reason, action).await {
             tracing::warn!(actor, summary, refused, %error, "this event is not in the audit log");
         }
+    }
+
+    pub(crate) fn acquire_watch(&self, user: &UserInfo) -> Result<WatchPermit, Problem> {
+        self.metrics.watch_permits.acquire(&Permissions::of(&self.store.copy(), user))
     }
 
     /// What the user may read of the current state.

@@ -16,10 +16,11 @@ use rialto_types::api::WatchEvent;
 use rialto_types::id::{Namespace, Revision};
 use rialto_types::object::{Key, Kind, Permission};
 use rialto_types::rbac::{UserInfo, Verb};
-use tokio::sync::{OwnedSemaphorePermit, watch};
+use tokio::sync::watch;
 
 use super::status::{self, StatusBuilder};
 use crate::node::Node;
+use crate::watch_permits::WatchPermit;
 
 mod cache;
 mod list;
@@ -50,7 +51,7 @@ struct WatchCursor {
     /// The rest of the list. Boxed, so that a waiting watch stays small.
     listing: Option<Box<(ListPages, Option<StatusBuilder>)>>,
     has_started: bool,
-    _permit: OwnedSemaphorePermit,
+    _permit: WatchPermit,
 }
 
 /// The objects that one watch shows.
@@ -93,7 +94,7 @@ impl Watches {
     ) -> ApiResult<BoxStream<'static, WatchBatch>> {
         // Boxed, because the stream moves it for every batch.
         let cursor = Box::new(WatchCursor {
-            _permit: self.node.metrics.acquire_watch()?,
+            _permit: self.node.acquire_watch(&user)?,
             node: self.node.clone(),
             cache: self.cache.clone(),
             revisions: self.revisions.clone(),

@@ -7,11 +7,11 @@ use futures::stream::{BoxStream, StreamExt};
 use rialto_rest::server::{LiveEvent, Topic};
 use rialto_types::error::Problem;
 use rialto_types::rbac::UserInfo;
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 
 use super::{Freshness, Views};
 use crate::limits;
+use crate::watch_permits::WatchPermit;
 
 /// One stream: its topics, and what was last sent for each.
 struct ViewStream {
@@ -20,7 +20,7 @@ struct ViewStream {
     topics: Vec<TopicState>,
     pending_events: VecDeque<LiveEvent>,
     interval: Interval,
-    _permit: OwnedSemaphorePermit,
+    _permit: WatchPermit,
 }
 
 struct TopicState {
@@ -45,7 +45,7 @@ pub(super) fn stream(
     user: UserInfo,
     topics: Vec<Topic>,
 ) -> Result<BoxStream<'static, LiveEvent>, Problem> {
-    let permit = views.node.metrics.acquire_watch()?;
+    let permit = views.node.acquire_watch(&user)?;
     let mut interval = tokio::time::interval(limits::LIVE_INTERVAL);
     interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let topics = topics.into_iter().map(|topic| TopicState { topic, sent: None }).collect();

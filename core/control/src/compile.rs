@@ -20,6 +20,8 @@ use crate::state::catalog::merge::Definition;
 use crate::state::{ClusterView, Reference, State};
 
 mod access;
+mod budget;
+mod external;
 mod guardrail;
 mod overridden;
 pub mod problems;
@@ -112,6 +114,8 @@ fn check_objects(state: &State, problems: &mut Vec<Problem>) {
         access::check_operations(state, resource, problems);
         traffic::check_applicable(state, resource, problems);
         overridden::check(state, resource, problems);
+        budget::check(state, resource, problems);
+        external::check(state, resource, problems);
     }
 }
 
@@ -119,6 +123,7 @@ fn check_objects(state: &State, problems: &mut Vec<Problem>) {
 fn oldest_first<'a>(state: &'a State, service: &ServiceName, kind: Kind) -> Vec<&'a Resource> {
     let naming = state.referrers(&Reference::Service(service.clone()));
     let mut resources: Vec<&Resource> = naming.filter(|it| it.spec.kind() == kind).collect();
+    resources.retain(|it| it.parents().is_empty() || !external::is_ignored(state, it, service));
     resources.sort_by_key(|resource| age_sort_key(resource));
     resources
 }

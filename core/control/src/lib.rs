@@ -26,6 +26,7 @@ pub mod rbac;
 pub mod rollout;
 pub mod rotation;
 pub mod saturate;
+mod size;
 pub mod state;
 pub mod statement_sync;
 pub mod status;

@@ -55,6 +55,35 @@ pub(crate) const JOURNAL_KEYS_MAX: usize = 100_000;
 /// Namespaces that one cluster may report.
 pub(crate) const NAMESPACES_PER_CLUSTER_MAX: usize = 10_000;
 
+// budgets of workspaces
+
+/// A fifth of what the federation may have of one kind: five objects for each of 400 services.
+pub(crate) const BUDGET_OBJECTS_DEFAULT: usize = 2_000;
+/// 2 KiB for each of those objects. Decoded, that is up to 30 MiB in every component.
+pub(crate) const BUDGET_BYTES_DEFAULT: usize = 4 * 1024 * 1024;
+/// Four full routes, and up to 45 MiB in every gateway.
+pub(crate) const BUDGET_PATTERNS_DEFAULT: usize = 512;
+/// The part of a budget from which `check` warns.
+pub(crate) const BUDGET_WARNING_PERCENT: usize = 90;
+/// A workspace's statements may take this many times its budget, so refused ones get a status.
+pub(crate) const BUDGET_STATEMENTS_FACTOR: usize = 2;
+/// Refused statements that are tried in vain after one change, which bounds its cost.
+pub(crate) const BUDGET_RETRIES_MAX: usize = 16;
+/// Bytes that compilation adds to a rule, and to an entry of `from`: field names and the origin.
+pub(crate) const COMPILED_RULE_BYTES: usize = 128;
+pub(crate) const COMPILED_SOURCE_BYTES: usize = 48;
+/// The services for which a Guardrail's rate limits are charged; the real number keeps changing.
+pub(crate) const GUARDRAIL_SERVICES_ASSUMED: usize = 64;
+/// Clusters in a FailoverPolicy's weights that need not exist yet. Each multiplies every backend.
+pub(crate) const WEIGHTS_UNKNOWN_MAX: usize = 8;
+/// Compiled bytes of one service, whatever the budget: an entry must fit one message.
+pub(crate) const SERVICE_BYTES_MAX: usize = GRPC_MESSAGE_BYTES_MAX - 64 * 1024;
+/// A workspace's changes, and their bytes, that stay after others have filled the history.
+pub(crate) const HISTORY_RESERVE_ENTRIES_MAX: usize = 50;
+pub(crate) const HISTORY_RESERVE_BYTES_MAX: usize = 512 * 1024;
+/// Bytes of all reserves: half as much again as the history.
+pub(crate) const HISTORY_RESERVED_BYTES_MAX: usize = HISTORY_BYTES_MAX / 2;
+
 // statements
 
 /// Statements of one cluster, granted or not: five routes and policies for each of 2,000 services.

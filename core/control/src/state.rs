@@ -43,6 +43,7 @@ pub mod rotation;
 pub mod traffic;
 pub mod trust;
 
+mod budget;
 mod cluster;
 mod copy_on_write;
 mod diff;
@@ -338,7 +339,7 @@ impl State {
         let is_audited = effect.audited || !effect.changes.is_empty();
         let entry = HistoryEntry { summary: effect.summary, changes: effect.changes, ..entry };
         if is_revertible {
-            self.history.record_change(entry);
+            self.record_change(entry);
         } else if effect.is_event {
             self.record_event(entry);
         } else if is_audited {
@@ -350,6 +351,12 @@ impl State {
             changed,
             warnings: effect.warnings,
         }
+    }
+
+    fn record_change(&mut self, entry: HistoryEntry) {
+        let (objects, has_reserves) = (&self.objects, self.has_budgets());
+        let owner = |namespace: &Namespace| Some(objects.owner_key(namespace)?.name.clone());
+        self.history.record_change(entry, has_reserves.then_some(&owner));
     }
 
     fn record_event(&mut self, entry: HistoryEntry) {

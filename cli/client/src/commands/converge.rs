@@ -50,7 +50,8 @@ impl WaitOptions {
         let began = Instant::now();
         let convergence = loop {
             let convergence = client.convergence(Some(revision)).await?;
-            if convergence.is_settled() || began.elapsed() >= time_max {
+            let is_settled = convergence.is_settled() && !is_live_nowhere(&convergence);
+            if is_settled || began.elapsed() >= time_max {
                 break convergence;
             }
             if printer.stderr_is_terminal {
@@ -68,6 +69,11 @@ impl WaitOptions {
         let acked = subscribers.into_iter().filter(|s| s.acked >= Some(revision)).collect();
         Ok(Some(WaitResult { convergence, acked, took: began.elapsed() }))
     }
+}
+
+/// There are gateways, but all are unreachable. A gateway that is busy with a change looks so too.
+fn is_live_nowhere(convergence: &Convergence) -> bool {
+    convergence.total == 0 && !convergence.unreachable.is_empty()
 }
 
 fn poll_interval(waited: Duration) -> Duration {
@@ -110,6 +116,7 @@ impl WaitResult {
             missing.refused.is_none() && missing.contact.state == ContactState::Connected
         };
         match () {
+            () if is_live_nowhere(&self.convergence) => Exit::Partial,
             () if self.convergence.is_complete() => Exit::Done,
             () if missing.iter().any(waits_for) => Exit::TimedOut,
             // Only unreachable or rejecting subscribers are missing.
@@ -154,7 +161,7 @@ impl WaitResult {
         for warning in warnings {
             text.push_str(&format!("  {} {warning}\n", style.warning("!")));
         }
-        if !self.convergence.is_complete() {
+        if self.exit_code() != Exit::Done {
             text.push_str("next: `rialto check` says what is wrong with them\n");
         }
         text

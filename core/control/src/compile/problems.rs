@@ -8,8 +8,11 @@ use rialto_types::id::ServiceName;
 use rialto_types::object::{Document, Key, Resource, Spec};
 use rialto_types::rbac::{Scope, Subject};
 use rialto_types::resource::validate::FieldError;
+use rialto_types::snapshot::SnapshotEntry;
 
-use super::{Compilation, access, compile_failover, overridden, routes, traffic, weights};
+use super::{
+    Compilation, access, budget, compile_failover, external, overridden, routes, traffic, weights,
+};
 use crate::state::{Affects, KindRules, State};
 
 /// An object as the API returns it, with its problems in its status.
@@ -33,22 +36,32 @@ pub fn find(state: &State, resource: &Resource) -> Vec<Problem> {
     traffic::check_applicable(state, resource, &mut problems);
     overridden::check(state, resource, &mut problems);
     check_agent_grant(resource, &mut problems);
-    let named: Vec<ServiceName> = resource.services().collect();
+    budget::check(state, resource, &mut problems);
+    external::check(state, resource, &mut problems);
+    let mut seen = BTreeSet::new();
+    let named = resource.services().filter(|it| seen.insert(it.clone()));
+    let named: Vec<ServiceName> = named.collect();
+    let open = named.iter().filter(|service| !budget::is_closed(state, service));
     let mut found = Vec::new();
     match KindRules::of(resource.spec.kind()).affects {
         Affects::Routes => {
             let common = Compilation::for_services(state, &named);
-            for service in &named {
-                routes::compile(state, service, common.services(), &mut found);
+            for service in open {
+                let entry = routes::compile(state, service, common.services(), &mut found);
+                // The estimate of a service's size knows neither its ports nor its weights.
+                let entry = weights::apply(state, service, None, entry).map(SnapshotEntry::Route);
+                if entry.as_ref().is_some_and(budget::exceeds_message) {
+                    found.push(budget::too_large(state, resource, service));
+                }
             }
         }
         Affects::Failover => {
-            for service in &named {
+            for service in open {
                 compile_failover(state, service, &mut found);
             }
         }
         Affects::Traffic => {
-            for service in &named {
+            for service in open {
                 traffic::compile(state, service, &mut found);
             }
         }

@@ -23,8 +23,8 @@ use rialto_types::snapshot::{
 };
 
 use super::{
-    access, check_objects, cluster_entry, compile_failover, guardrail, merge_exports, routes,
-    traffic, weights,
+    access, budget, check_objects, cluster_entry, compile_failover, guardrail, merge_exports,
+    routes, traffic, weights,
 };
 use crate::state::catalog::merge::Definition;
 use crate::state::catalog::vip;
@@ -47,6 +47,8 @@ pub struct Compilation {
     /// Compiled at its first use, because it lists every workspace and most views do not need it.
     owners: Arc<OnceLock<Option<NamedEntry>>>,
     hosts: Map<Hostname, NamedEntry>,
+    /// The services that deny all calls because their entries are too large.
+    closed: Map<ServiceName, ()>,
     /// For each service, the others whose routes or fallbacks lead to it.
     parents: Map<ServiceName, BTreeSet<ServiceName>>,
 }
@@ -56,6 +58,7 @@ pub struct Compilation {
 struct NamedEntry {
     name: Arc<str>,
     entry: Arc<SnapshotEntry>,
+    is_too_large: bool,
 }
 
 /// The part of a service's entries that is the same in all clusters.
@@ -125,24 +128,7 @@ impl Compilation {
         if routes::session_secret(state) != routes::session_secret(&before.state) {
             routes.extend(before.routes.keys().cloned());
         }
-        for service in routes {
-            let entry = routes::compile(state, &service, &compiled.services, problems);
-            let definition = compiled.services.get(&service).map(|it| &it.definition);
-            let entry = weights::apply(state, &service, definition, entry);
-            set_entry(&mut compiled.routes, service, entry.map(SnapshotEntry::Route));
-        }
-        for service in access {
-            let audit = access::compile_audit(state, &service).map(SnapshotEntry::AccessAudit);
-            set_entry(&mut compiled.access_audit, service.clone(), audit);
-            let entry = guardrail::add_access(state, &service, access::compile(state, &service));
-            set_entry(&mut compiled.access, service, entry.map(SnapshotEntry::Access));
-        }
-        for service in traffic {
-            let entry = traffic::compile(state, &service, problems);
-            let mut entry = guardrail::add_traffic(state, &service, entry).map(Box::new);
-            entry.iter_mut().for_each(|entry| entry.covers_edges = state.covers_edges());
-            set_entry(&mut compiled.traffic, service, entry.map(SnapshotEntry::Traffic));
-        }
+        compiled.compile_policies([routes, access, traffic], problems);
         compiled.index_parents(before);
         for hostname in hosts {
             let entry = state.host_entry(&hostname).map(SnapshotEntry::Host);
@@ -152,6 +138,60 @@ impl Compilation {
             compiled.owners = Arc::default();
         }
         compiled
+    }
+
+    /// Compiles the changed routes, access and traffic entries. A service with one that is too
+    /// large gets a denial in place of all three.
+    fn compile_policies(
+        &mut self,
+        mut changed: [BTreeSet<ServiceName>; 3],
+        problems: &mut Vec<Problem>,
+    ) {
+        let all: BTreeSet<ServiceName> = changed.iter().flatten().cloned().collect();
+        let state = &self.state;
+        for service in &all {
+            if budget::is_closed(state, service) {
+                self.closed.insert(service.clone(), ());
+                for services in &mut changed {
+                    services.remove(service);
+                }
+            } else if self.closed.remove(service).is_some() {
+                changed.iter_mut().for_each(|services| services.extend([service.clone()]));
+            }
+        }
+        let [routes, access, traffic] = changed;
+        for service in routes {
+            let entry = routes::compile(state, &service, &self.services, problems);
+            let definition = self.services.get(&service).map(|it| &it.definition);
+            let entry = weights::apply(state, &service, definition, entry);
+            set_entry(&mut self.routes, service, entry.map(SnapshotEntry::Route));
+        }
+        for service in access {
+            let audit = access::compile_audit(state, &service).map(SnapshotEntry::AccessAudit);
+            set_entry(&mut self.access_audit, service.clone(), audit);
+            let entry = guardrail::add_access(state, &service, access::compile(state, &service));
+            set_entry(&mut self.access, service, entry.map(SnapshotEntry::Access));
+        }
+        for service in traffic {
+            let entry = traffic::compile(state, &service, problems);
+            let mut entry = guardrail::add_traffic(state, &service, entry).map(Box::new);
+            entry.iter_mut().for_each(|entry| entry.covers_edges = state.covers_edges());
+            set_entry(&mut self.traffic, service, entry.map(SnapshotEntry::Traffic));
+        }
+        for service in all {
+            let mut others = [&mut self.routes, &mut self.access_audit, &mut self.traffic];
+            let has_large = |entries: &Map<ServiceName, NamedEntry>| {
+                entries.get(&service).is_some_and(|it| it.is_too_large)
+            };
+            if self.closed.contains_key(&service)
+                || has_large(&self.access)
+                || others.iter().any(|it| has_large(it))
+            {
+                others.iter_mut().for_each(|entries| drop(entries.remove(&service)));
+                set_entry(&mut self.access, service.clone(), Some(budget::denial(&service)));
+                self.closed.insert(service, ());
+            }
+        }
     }
 
     fn owners(&self) -> Option<&NamedEntry> {
@@ -175,6 +215,10 @@ impl Compilation {
         let compiled = Self::for_services(state, std::slice::from_ref(name));
         let none = ServiceAddresses::default();
         let service = compiled.services.get(name).map(|service| service_entry(service, &none));
+        if budget::is_closed(state, name) {
+            let entries = service.map(SnapshotEntry::Service).into_iter();
+            return Snapshot::from_entries(state.revision(), entries.chain([budget::denial(name)]));
+        }
         let access = guardrail::add_access(state, name, access::compile(state, name));
         let access = access.map(SnapshotEntry::Access);
         let entries = service.map(SnapshotEntry::Service).into_iter().chain(access);
@@ -395,7 +439,8 @@ fn set_entry<K: Ord + Clone>(
 
 impl NamedEntry {
     fn new(entry: SnapshotEntry) -> Self {
-        Self { name: entry.name().into(), entry: Arc::new(entry) }
+        let is_too_large = budget::exceeds_message(&entry);
+        Self { name: entry.name().into(), entry: Arc::new(entry), is_too_large }
     }
 }
 

@@ -12,7 +12,7 @@ use rialto_types::snapshot::{
     FallbackEntry, FaultEntry, FromPolicy, ImportanceEntry, LimitEntry, LimitKey, TrafficEntry,
 };
 
-use super::{access, oldest_first};
+use super::{access, external, oldest_first};
 use crate::state::State;
 
 mod balancing;
@@ -36,8 +36,9 @@ pub(super) fn compile(
         let capacity = Some(&spec.capacity).filter(|it| !it.is_empty());
         merger.merge(&mut entry.capacity, "capacity", capacity);
         let limits: Vec<_> = spec.limits.iter().filter_map(|it| compile_limit(state, it)).collect();
-        let fallback_entry =
-            spec.fallback.as_ref().and_then(|it| compile_fallback(it, &service.namespace));
+        let fallback =
+            spec.fallback.as_ref().filter(|_| !external::is_ignored(state, resource, service));
+        let fallback_entry = fallback.and_then(|it| compile_fallback(it, &service.namespace));
         merger.merge(&mut entry.fallback, "fallback", fallback_entry.as_ref());
         let faults: Vec<FaultEntry> =
             spec.faults.iter().map(|it| compile_fault(state, it)).collect();

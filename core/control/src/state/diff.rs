@@ -64,6 +64,20 @@ impl State {
                 self.resources(Kind::Guardrail).chain(self.resources(Kind::TrafficPolicy));
             changed.for_each(|resource| self.add_affected(resource, &mut diff));
         }
+        if self.has_budgets() != before.has_budgets() {
+            let all = Kind::with_problem_status().flat_map(|kind| self.resources(kind));
+            all.for_each(|resource| self.add_affected(resource, &mut diff));
+        }
+        if diff.owners {
+            // Whether their routes and fallbacks apply depends on who owns the host.
+            let external = self.resources(Kind::ExternalService);
+            for service in external.filter_map(|it| named_service(&it.spec)) {
+                if self.referrers(&Reference::Service(service.clone())).next().is_some() {
+                    diff.routes.insert(service.clone());
+                    diff.traffic.insert(service.clone());
+                }
+            }
+        }
         diff.access.extend(self.changed_restrictions(before));
         if diff.owners {
             diff.access.extend(self.statements.restricted_services().cloned());
@@ -121,6 +135,7 @@ impl State {
             }
             Affects::Hosts => {
                 diff.services.extend(named_service(&resource.spec).cloned());
+                diff.traffic.extend(named_service(&resource.spec).cloned());
                 diff.hosts.extend(host_entries(&resource.spec).into_iter().map(|it| it.hostname));
             }
             Affects::Routes => diff.routes.extend(resource.services()),

@@ -5,6 +5,7 @@ use rialto_types::id::{
     ClusterName, InstanceId, NamespacePattern, ResourceName, Revision, Timestamp,
 };
 use rialto_types::object::{Key, Kind, UNPROTECT_HINT};
+use rialto_types::rbac::Scope;
 use rialto_types::resource::owner::Owner;
 
 use crate::limits;
@@ -46,6 +47,8 @@ pub enum ApplyError {
     },
     #[error("there are {max} objects of kind {kind}, and no more are allowed")]
     Quota { kind: Kind, max: usize },
+    #[error("{key} exceeds the budget of {scope}: `{budget}` would be {needed} of {max}")]
+    OverBudget { key: Key, scope: Scope, budget: &'static str, needed: usize, max: usize },
     #[error("no cluster is named {cluster}")]
     ClusterUnknown { cluster: ClusterName },
     #[error("{reason}")]
@@ -120,7 +123,9 @@ impl ApplyError {
             | ApplyError::MemberTaken { .. }
             | ApplyError::ReasonTooLong { .. }
             | ApplyError::Shift { .. } => Code::Invalid,
-            ApplyError::Quota { .. } | ApplyError::TooManyMembers { .. } => Code::QuotaReached,
+            ApplyError::Quota { .. }
+            | ApplyError::OverBudget { .. }
+            | ApplyError::TooManyMembers { .. } => Code::QuotaReached,
             ApplyError::ClusterUnknown { .. } => Code::ClusterUnknown,
             ApplyError::IssuerMissing { .. } => Code::Internal,
             ApplyError::Rotation { .. } => Code::InUse,
@@ -152,6 +157,7 @@ impl ApplyError {
             | ApplyError::ReadOnly { key }
             | ApplyError::InUse { key, .. }
             | ApplyError::Protected { key }
+            | ApplyError::OverBudget { key, .. }
             | ApplyError::Field { key, .. }
             | ApplyError::NamespaceTaken { key, .. } => Some(key.to_string()),
             ApplyError::ClusterUnknown { cluster }
@@ -218,7 +224,11 @@ impl ApplyError {
                 "a namespace belongs to one workspace; remove it from the other one first"
             }
             ApplyError::Protected { .. } => UNPROTECT_HINT,
-            ApplyError::Quota { .. } => "delete unused objects",
+            ApplyError::OverBudget { scope: Scope::Workspace(_), .. } => {
+                "delete or shrink objects, or ask an administrator to raise the Workspace's \
+                 `spec.budget`"
+            }
+            ApplyError::Quota { .. } | ApplyError::OverBudget { .. } => "delete unused objects",
             ApplyError::ClusterUnknown { .. } => "apply a document of kind Cluster first",
             ApplyError::IssuerMissing { .. } => {
                 "this is a bug in the control plane; please report it"

@@ -11,16 +11,21 @@ use rialto_types::object::{Key, Kind};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 mod packed;
+mod reserves;
 
 use packed::PackedEntry;
+use reserves::{OwnerLookup, Reserves};
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(super) struct HistoryLog {
-    /// Changes to objects, which `revert` can undo.
+    /// Changes to objects, which `revert` can undo. Those up to `floor` belong to `reserves`.
     #[serde(with = "listed")]
     changes: Map<Revision, PackedEntry>,
+    /// The size of those after `floor`.
     changes_bytes: usize,
+    #[serde(default, skip_serializing_if = "Reserves::is_unused")]
+    reserves: Reserves,
     /// Changes that cannot be reverted: reports, tokens and membership. A separate ring keeps a
     /// noisy agent from evicting what `revert` needs. Before the eighth format, also the events.
     #[serde(with = "listed")]
@@ -45,16 +50,22 @@ pub(super) struct HistoryLog {
 }
 
 impl HistoryLog {
-    pub(super) fn record_change(&mut self, entry: HistoryEntry) {
+    /// With `owner`, a change that leaves the ring stays in its workspace's reserve.
+    pub(super) fn record_change(&mut self, entry: HistoryEntry, owner: Option<OwnerLookup<'_>>) {
         let (revision, packed) = (entry.revision, PackedEntry::from(entry));
         self.changes_bytes += packed.size();
         self.changes.insert(revision, packed);
-        while self.changes.len() > limits::HISTORY_ENTRIES_MAX
+        while self.changes.len().saturating_sub(self.reserves.entries) > limits::HISTORY_ENTRIES_MAX
             || self.changes_bytes > limits::HISTORY_BYTES_MAX
         {
-            let evicted = self.changes.pop_first().expect("above a bound");
-            self.changes_bytes -= evicted.1.size();
-            self.floor = evicted.0;
+            let oldest = self.changes.starting_at(&self.floor).find(|it| *it.0 > self.floor);
+            let (&revision, evicted) = oldest.expect("above a bound");
+            self.changes_bytes -= evicted.size();
+            self.floor = revision;
+            match owner {
+                Some(owner) => self.reserves.keep(revision, owner, &mut self.changes),
+                None => drop(self.changes.remove(&revision)),
+            }
         }
     }
 

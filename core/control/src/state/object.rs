@@ -45,6 +45,7 @@ impl State {
         let rules = KindRules::of(key.kind);
         (rules.check_write)(self, &put.resource)?;
         (rules.check_put)(self, &put.resource, at.proposed_at)?;
+        self.check_budget(&put.resource, current)?;
         let warnings = self.warnings(&put.resource);
         let mut effect = if let Spec::Cluster(_) = put.resource.spec {
             self.put_cluster(put.resource, put.fresh_issuer, at)?

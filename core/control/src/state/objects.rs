@@ -9,6 +9,10 @@ use rialto_types::object::{Key, Kind, Resource};
 use rialto_types::resource::spec::Reference;
 use serde::{Deserialize, Serialize, Serializer};
 
+pub(super) mod usage;
+
+use usage::{UsageIndex, owned_patterns};
+
 pub(super) type Name = (Option<Namespace>, ResourceName);
 
 /// The objects that contain one reference. Most references have one, which needs no map.
@@ -63,6 +67,8 @@ pub(super) struct Objects {
     by_reference: Map<Reference, Referrers>,
     /// The patterns in that index that end with `*`, by their stems.
     wildcards: Map<String, NamespacePattern>,
+    /// Also derived.
+    pub(super) usage: UsageIndex,
 }
 
 impl Objects {
@@ -97,8 +103,17 @@ impl Objects {
         references.map_while(as_pattern).flat_map(with_each_key)
     }
 
+    /// The Workspace that owns a namespace. Patterns do not overlap, so only the two that sort next
+    /// to the name can match it.
+    pub(super) fn owner_key(&self, namespace: &Namespace) -> Option<&Key> {
+        let name = NamespacePattern::from(namespace);
+        let next = self.patterns_from(&name).take(1);
+        let mut neighbours = next.chain(self.pattern_before(&name));
+        neighbours.find(|(pattern, _)| pattern.contains(&name)).map(|(_, owner)| owner)
+    }
+
     /// The last pattern that sorts before `pattern`, with the workspaces that list it.
-    pub(super) fn pattern_before<'a>(
+    fn pattern_before<'a>(
         &'a self,
         pattern: &NamespacePattern,
     ) -> impl Iterator<Item = (&'a NamespacePattern, &'a Key)> + use<'a> {
@@ -155,8 +170,7 @@ impl Objects {
     pub(super) fn insert(&mut self, resource: Resource) {
         let key = resource.key();
         let new = references(&resource);
-        let name = (key.namespace.clone(), key.name.clone());
-        let replaced = self.of_kind_mut(key.kind).insert(name, resource);
+        let replaced = self.replace(&key, Some(resource));
         let old = replaced.map(|old| references(&old.1)).unwrap_or_default();
         for gone in old.difference(&new) {
             self.unindex(gone, &key);
@@ -174,12 +188,36 @@ impl Objects {
     }
 
     pub(super) fn remove(&mut self, key: &Key) -> Option<Arc<(Name, Resource)>> {
-        let name = (key.namespace.clone(), key.name.clone());
-        let removed = self.of_kind_mut(key.kind).remove(&name);
+        let removed = self.replace(key, None);
         for reference in removed.iter().flat_map(|removed| references(&removed.1)) {
             self.unindex(&reference, key);
         }
         removed
+    }
+
+    /// Stores or removes an object, and updates the usage. A workspace's namespaces are part of the
+    /// cost of every policy that names it.
+    fn replace(&mut self, key: &Key, new: Option<Resource>) -> Option<Arc<(Name, Resource)>> {
+        let moves_namespaces = key.kind == Kind::Workspace
+            && owned_patterns(self.get(key)) != owned_patterns(new.as_ref());
+        let dependent_costs = |objects: &Self| -> Vec<_> {
+            let policies = moves_namespaces
+                .then(|| objects.referrers(&Reference::Workspace(key.name.clone())));
+            policies.into_iter().flatten().map(|it| objects.cost(Some(it))).collect()
+        };
+        let (dependents, cost) = (dependent_costs(self), self.cost(new.as_ref()));
+        new.iter().for_each(|it| self.usage.update_owners(it, usize::saturating_add));
+        let name = (key.namespace.clone(), key.name.clone());
+        let old = match new {
+            Some(resource) => self.of_kind_mut(key.kind).insert(name, resource),
+            None => self.of_kind_mut(key.kind).remove(&name),
+        };
+        old.iter().for_each(|it| self.usage.update_owners(&it.1, usize::saturating_sub));
+        self.usage.replace(&self.cost(old.as_ref().map(|it| &it.1)), &cost);
+        for (before, after) in dependents.iter().zip(dependent_costs(self)) {
+            self.usage.replace(before, &after);
+        }
+        old
     }
 
     fn of_kind_mut(&mut self, kind: Kind) -> &mut Map<Name, Resource> {
@@ -225,6 +263,7 @@ impl Default for Objects {
             by_kind: Arc::new(by_kind.collect()),
             by_reference: Map::default(),
             wildcards: Map::default(),
+            usage: UsageIndex::default(),
         }
     }
 }

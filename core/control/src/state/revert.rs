@@ -190,7 +190,7 @@ impl State {
         if revision > self.newest_revision() {
             return Err(ApplyError::RevisionUnknown { revision, newest: self.revision }.into());
         }
-        if revision <= oldest {
+        if revision <= oldest && self.history.changes_at(revision).is_empty() {
             return Err(ApplyError::RevisionCompacted { revision, oldest }.into());
         }
         let refuse =

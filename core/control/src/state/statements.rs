@@ -7,6 +7,7 @@
 //! ```
 
 mod apply;
+mod budget;
 mod grants;
 mod ownership;
 mod resolve;
@@ -14,7 +15,7 @@ mod status;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rialto_types::id::{ClusterName, Revision, ServiceName};
+use rialto_types::id::{ClusterName, Namespace, Revision, ServiceName};
 use rialto_types::map::{Difference, Map};
 use rialto_types::object::{Key, Kind, Metadata, Resource, Spec};
 use rialto_types::resource::statement::{Statement, StatementContent, StatementSource};
@@ -37,6 +38,9 @@ pub(super) struct Statements {
     /// Derived: the AccessPolicies that have a restriction with this target.
     #[serde(skip)]
     restricting: Map<ServiceName, BTreeSet<Key>>,
+    /// Derived: the claims that wait for room in their workspace's budget.
+    #[serde(skip)]
+    over_budget: Map<Namespace, Map<(Key, ClusterName), ()>>,
 }
 
 /// Everything that is stated under one key.
@@ -74,6 +78,9 @@ struct Claim {
     /// What counts in place of an invalid statement: the last valid spec, or a denial.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     substitute: Option<Spec>,
+    /// Whether only its workspace's budget makes it invalid.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_over_budget: bool,
     was_valid: bool,
     is_granted: bool,
     /// When the cluster began to state this spec. A cluster's own timestamps are not trusted.
@@ -86,6 +93,8 @@ struct Claim {
 struct ClusterClaims {
     keys: Map<Key, ()>,
     bytes: usize,
+    /// Their number and bytes in each namespace.
+    by_namespace: Map<Namespace, (usize, usize)>,
 }
 
 impl State {
@@ -191,6 +200,7 @@ impl Statements {
 
     fn reindex(&mut self, old: &StatedObject, new: &StatedObject) {
         for Difference { key: cluster, before, after } in new.claims.diff_since(&old.claims) {
+            self.index_budget(&new.key, cluster, before, after);
             let own = self.by_cluster.get_or_default(cluster);
             own.bytes += after.map_or(0, |claim| claim.bytes);
             own.bytes -= before.map_or(0, |claim| claim.bytes);
@@ -264,7 +274,7 @@ impl Claim {
     }
 }
 
-fn resource_of(key: &Key, spec: &Spec) -> Resource {
+pub(super) fn resource_of(key: &Key, spec: &Spec) -> Resource {
     let metadata = Metadata::new(key.namespace.clone(), key.name.clone());
     Resource { metadata, spec: spec.clone() }
 }

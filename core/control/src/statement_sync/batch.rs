@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::limits;
+use crate::size::json_bytes;
 
 /// One message of an agent. Applying it twice changes nothing the second time.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
@@ -73,10 +74,6 @@ impl BatchBudget {
         }
         fits
     }
-}
-
-fn json_bytes(item: &impl Serialize) -> usize {
-    serde_json::to_vec(item).expect("text keys only").len()
 }
 
 /// The statement itself, or an invalid one in its place if it is larger than the REST API allows.

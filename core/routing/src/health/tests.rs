@@ -7,7 +7,8 @@ use rialto_types::resource::service::Transport;
 
 use crate::health::check::{ActiveHealthCheck, Config, HealthCheckEvent as CheckEvent};
 use crate::health::{
-    EndpointOutcome, GatewayState, Health, HealthEvent, HealthNotice, PathStats, PeerRef,
+    EndpointOutcome, EndpointRef, GatewayState, Health, HealthEvent, HealthNotice, PathStats,
+    PeerRef, shared_addresses,
 };
 use crate::limits;
 use crate::testing::transcript;

@@ -78,6 +78,15 @@ fn convergence_is_partial_if_only_unreachable_components_are_missing() {
 }
 
 #[test]
+fn the_wait_fails_if_there_are_gateways_and_none_is_reachable() {
+    let mut waited = waited(vec![]);
+    (waited.convergence.acked, waited.convergence.total) = (0, 0);
+    assert_eq!(waited.exit_code(), Exit::Done, "no cluster has joined yet");
+    waited.convergence.unreachable = vec![subscriber("gw-1", Some(40), ContactState::Silent)];
+    assert_eq!(waited.exit_code(), Exit::Partial);
+}
+
+#[test]
 fn a_rejection_ends_the_wait() {
     let mut refusing = subscriber("gw-2", Some(40), ContactState::Connected);
     refusing.refused = Some("an entry of an unknown kind".into());

@@ -63,6 +63,7 @@ impl State {
             let field = error.field.trim_start_matches("spec.").into();
             return Err(ApplyError::Field { key, field, reason: error.reason });
         }
+        self.check_budget(&resource, None)?;
         self.check_quota(Kind::ApiToken)?;
         Ok(self.write_object(resource, at))
     }

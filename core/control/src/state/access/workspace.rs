@@ -17,20 +17,12 @@ pub(crate) type AppliedGuardrails = BTreeMap<Namespace, Vec<ResourceName>>;
 impl State {
     /// The workspace that owns a namespace.
     pub fn workspace_of(&self, namespace: &Namespace) -> Option<&ResourceName> {
-        self.resource(self.owner_key(namespace)?).map(|workspace| &workspace.metadata.name)
+        self.resource(self.objects.owner_key(namespace)?).map(|workspace| &workspace.metadata.name)
     }
 
     /// Whether any workspace owns a namespace, even one that a restricted state does not have.
     pub(crate) fn is_owned(&self, namespace: &Namespace) -> bool {
-        self.owner_key(namespace).is_some()
-    }
-
-    /// Patterns do not overlap, so only the two that sort next to the name can match it.
-    fn owner_key(&self, namespace: &Namespace) -> Option<&Key> {
-        let name = NamespacePattern::from(namespace);
-        let next = self.objects.patterns_from(&name).take(1);
-        let mut neighbours = next.chain(self.objects.pattern_before(&name));
-        neighbours.find(|(pattern, _)| pattern.contains(&name)).map(|(_, owner)| owner)
+        self.objects.owner_key(namespace).is_some()
     }
 
     /// The tenant that owns a workspace.
@@ -106,7 +98,7 @@ impl State {
         guardrails.into_iter().map(|(name, _)| name.clone()).collect()
     }
 
-    fn workspace(&self, name: &ResourceName) -> Option<&WorkspaceSpec> {
+    pub(crate) fn workspace(&self, name: &ResourceName) -> Option<&WorkspaceSpec> {
         let key = Key { kind: Kind::Workspace, namespace: None, name: name.clone() };
         let Spec::Workspace(spec) = &self.resource(&key)?.spec else { return None };
         Some(spec)

@@ -6,7 +6,8 @@
 use std::borrow::Borrow;
 use std::sync::OnceLock;
 
-use rialto_types::api::HistoryEntry;
+use rialto_types::api::{HistoryEntry, ObjectChange};
+use rialto_types::rbac::{Location, Scope};
 use serde::{Serialize, Serializer};
 
 use crate::limits;
@@ -16,6 +17,8 @@ pub(super) struct PackedEntry {
     /// Has no `changes`.
     header: HistoryEntry,
     changes: Box<[u8]>,
+    /// Where the changed objects are.
+    pub(super) locations: Vec<Location>,
     unpacked: OnceLock<Box<HistoryEntry>>,
 }
 
@@ -38,11 +41,27 @@ impl PackedEntry {
 
 impl From<HistoryEntry> for PackedEntry {
     fn from(mut entry: HistoryEntry) -> Self {
+        let mut locations: Vec<Location> = entry.changes.iter().map(location).collect();
+        locations.dedup();
         let mut text = Vec::with_capacity(limits::HISTORY_ENTRY_BYTES_TYPICAL);
         serde_json::to_writer(&mut text, &std::mem::take(&mut entry.changes))
             .expect("documents have text keys");
-        Self { header: entry, changes: text.as_slice().into(), unpacked: OnceLock::new() }
+        Self {
+            header: entry,
+            changes: text.as_slice().into(),
+            locations,
+            unpacked: OnceLock::new(),
+        }
     }
+}
+
+fn location(change: &ObjectChange) -> Location {
+    let scope = || {
+        let document = change.after.as_ref().or(change.before.as_ref())?;
+        document.spec["scope"].as_str()?.parse().ok()
+    };
+    let namespace = change.key.namespace.clone().map(Location::Namespace);
+    namespace.unwrap_or_else(|| Location::Scope(scope().unwrap_or(Scope::Federation)))
 }
 
 impl Borrow<HistoryEntry> for PackedEntry {

@@ -19,15 +19,18 @@ fn large_changes_evict_old_ones_to_limit_memory() {
             status: None,
         };
         let key = Key { kind: Kind::Workspace, namespace: None, name: name() };
-        history.record_change(HistoryEntry {
-            revision: Revision::new(1, index),
-            time: Timestamp::default(),
-            actor: "token:admin".into(),
-            reason: None,
-            summary: "changed".into(),
-            changes: vec![ObjectChange { key, before: None, after: Some(after.into()) }],
-            refused: None,
-        });
+        history.record_change(
+            HistoryEntry {
+                revision: Revision::new(1, index),
+                time: Timestamp::default(),
+                actor: "token:admin".into(),
+                reason: None,
+                summary: "changed".into(),
+                changes: vec![ObjectChange { key, before: None, after: Some(after.into()) }],
+                refused: None,
+            },
+            None,
+        );
     }
     assert_eq!(history.oldest_revision(), Revision::new(1, 2));
     assert_eq!(history.newest(9).items.len(), 3);

@@ -14,10 +14,10 @@ use rialto_types::resource::statement::{
     InvalidSpec, STATED_KINDS, Statement, StatementChange, StatementContent, StatementSource,
 };
 use rialto_types::resource::validate::FieldError;
-use serde::Serialize;
 
 use super::{Claim, enforced_targets, resource_of};
 use crate::limits;
+use crate::size::json_bytes;
 use crate::state::kinds::KindRules;
 use crate::state::{ApplyContext, ApplyError, Effect, State, Success};
 
@@ -113,7 +113,7 @@ impl State {
         effects
     }
 
-    fn apply_statement(
+    pub(super) fn apply_statement(
         &mut self,
         cluster: &ClusterName,
         statement: Statement,
@@ -139,6 +139,12 @@ impl State {
         if !STATED_KINDS.contains(&key.kind) || key.namespace.is_none() {
             return Some("a cluster can state only routes and policies in a namespace".into());
         }
+        if !self.statements.objects.contains_key(key)
+            && let Some(left) = self.statement_allowance(cluster, key)
+            && left.statements == 0
+        {
+            return Some(format!("workspace:{} is far over its budget of objects", left.workspace));
+        }
         let own = self.statements.by_cluster.get(cluster)?;
         let max = limits::STATEMENTS_PER_CLUSTER_MAX;
         (own.keys.len() >= max && !own.keys.contains_key(key))
@@ -150,6 +156,10 @@ impl State {
         let previous = self.statements.claim(cluster, &statement.key);
         let previous_spec = previous.and_then(Claim::spec);
         let error = self.check_statement(&statement, at).err();
+        let refusal =
+            if error.is_none() { self.check_stated_budget(&statement).err() } else { None };
+        let is_over_budget = refusal.is_some();
+        let error = error.or(refusal.map(field_error));
         let was_valid = error.is_none() || previous.is_some_and(|claim| claim.was_valid);
         let substitute = match (&error, was_valid) {
             (None, _) => None,
@@ -159,10 +169,11 @@ impl State {
         let mut claim = Claim {
             error: error.map(|it| printable(&format!("field `{}`: {}", it.field, it.reason))),
             is_granted: self.may_state(cluster, &statement.key),
-            bytes: encoded_len(&statement) + encoded_len(&substitute),
+            bytes: json_bytes(&statement) + json_bytes(&substitute),
             since: at.revision,
             statement,
             substitute,
+            is_over_budget,
             was_valid,
         };
         if let Some(previous) = previous.filter(|_| previous_spec == claim.spec()) {
@@ -186,7 +197,7 @@ impl State {
             invalid.targets.truncate(limits::STATEMENT_TARGETS_MAX);
             return statement;
         }
-        let bytes = encoded_len(&statement);
+        let bytes = json_bytes(&statement);
         let used = self.statements.by_cluster.get(cluster).map_or(0, |own| own.bytes);
         let replaced = self.statements.claim(cluster, &statement.key).map_or(0, |it| it.bytes);
         let (one, all) = (limits::STATED_SPEC_BYTES_MAX, limits::STATEMENT_BYTES_PER_CLUSTER_MAX);
@@ -194,6 +205,10 @@ impl State {
             format!("holds {bytes} bytes, at most {one} are allowed; split the object")
         } else if bytes > replaced && used + bytes - replaced > all {
             format!("the cluster's statements would exceed {all} bytes; delete unused objects")
+        } else if let Some(left) = self.statement_allowance(cluster, &statement.key)
+            && bytes > replaced + left.bytes
+        {
+            format!("workspace:{} is far over its budget; delete unused objects", left.workspace)
         } else {
             return statement;
         };
@@ -220,13 +235,15 @@ impl State {
         let rules = KindRules::of(spec.kind());
         let checked = (rules.check_write)(self, &resource)
             .and_then(|()| (rules.check_put)(self, &resource, at.proposed_at));
-        checked.map_err(|error| {
-            if let ApplyError::Field { field, reason, .. } = error {
-                FieldError { field, reason }
-            } else {
-                FieldError { field: "spec".into(), reason: error.to_string() }
-            }
-        })
+        checked.map_err(field_error)
+    }
+}
+
+fn field_error(error: ApplyError) -> FieldError {
+    if let ApplyError::Field { field, reason, .. } = error {
+        FieldError { field, reason }
+    } else {
+        FieldError { field: "spec".into(), reason: error.to_string() }
     }
 }
 
@@ -300,8 +317,4 @@ fn shorten(text: &mut String) {
 fn printable(text: &str) -> String {
     let shown = text.chars().take(limits::STATEMENT_TEXT_CHARS_MAX);
     shown.map(|it| if it.is_control() { ' ' } else { it }).collect()
-}
-
-fn encoded_len(value: &impl Serialize) -> usize {
-    serde_json::to_vec(value).expect("a statement has text keys only").len()
 }

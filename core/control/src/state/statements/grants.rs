@@ -51,6 +51,7 @@ impl State {
                 effect.warnings.push(format!("{key} stays, as cluster {cluster} states it"));
             }
         }
+        self.retry_over_budget(effect, at);
         orphaned.retain(|key| !self.statements.record(key).orphans.is_empty());
         if !orphaned.is_empty() {
             let names = abbreviate(&orphaned.into_iter().collect::<Vec<Key>>());
