@@ -21,7 +21,7 @@ use rialto_gateway_tunnel::header::StreamRefusal;
 use rialto_routing::admission::Permit;
 use rialto_routing::authorize::{Call, Headers, Operation};
 use rialto_routing::choose::HttpRequest;
-use rialto_routing::failure::refusal::Rejection;
+use rialto_routing::failure::refusal::{RefusalCode, Rejection};
 use rialto_routing::failure::retry::AttemptFailure;
 use rialto_routing::health::EndpointRef;
 use rialto_routing::jwt::BearerToken;
@@ -30,8 +30,9 @@ use rialto_types::resource::service::Transport;
 
 use crate::jwt::RequestToken;
 use crate::observe::FlowInfo;
-use crate::shared::Tables;
+use crate::shared::{Tables, WorkerState};
 
+mod caller_grant;
 pub(crate) mod inbound;
 pub(crate) mod outbound;
 pub(crate) mod peer;
@@ -170,6 +171,22 @@ pub(crate) fn token_without_key<'a>(
 ) -> Option<&'a RequestToken<'a>> {
     let is_denied = matches!(rejection.code, Code::JwtRequired | Code::AccessDenied);
     token.filter(|token| is_denied && token.needs_keys())
+}
+
+/// Fails an attempt on an endpoint that leads back to this gateway.
+fn check_loop(
+    shared: &WorkerState,
+    call: &Call<'_>,
+    target: (Transport, SocketAddr),
+) -> Result<(), AttemptError> {
+    let backend = call.operation.backend;
+    if !shared.loops.forbids(backend, target) {
+        return Ok(());
+    }
+    let text = format!("an endpoint of `{backend}` leads back to the gateway; see `rialto check`");
+    let rejection =
+        Rejection { reason: "loop", ..Rejection::from_refusal(RefusalCode::ConnectFailed, text) };
+    Err(AttemptError::with_rejection(AttemptFailure::NotConnected, rejection))
 }
 
 /// Builds the input for policy checks from a flow and, for HTTP, its request.

@@ -75,6 +75,10 @@ pub struct Config {
     /// renewed while the control plane is down.
     #[serde(default = "certificate_grace_default", with = "duration")]
     pub certificate_grace: Duration,
+    /// How long addresses identify callers while no agent is connected. Defaults to 45 s with
+    /// `agent`, because pods reuse addresses, and to no limit with `agentSocket`.
+    #[serde(default, with = "duration::option", skip_serializing_if = "Option::is_none")]
+    pub caller_grace: Option<Duration>,
 }
 
 /// The tunnel listener, to which other gateways connect.
@@ -134,6 +138,8 @@ pub enum AccessLogTarget {
 /// Why a configuration cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
+    #[error("`callerGrace` must be at least {:?}", limits::CALLER_GRACE_MIN)]
+    CallerGrace,
     #[error("`id` is not set; set it in the configuration, or pass `--id`")]
     NoId,
     #[error(transparent)]
@@ -181,7 +187,16 @@ pub enum Error {
 }
 
 impl Config {
+    /// `None` if identities never expire, or if no workload calls this gateway.
+    pub(crate) fn caller_grace(&self) -> Option<Duration> {
+        let default = self.agent.as_ref().map(|_| limits::CALLER_GRACE_DEFAULT);
+        self.caller_grace.or(default).filter(|_| self.capture != CaptureMode::Off)
+    }
+
     pub fn check(&self) -> Result<(), Error> {
+        if self.caller_grace.is_some_and(|grace| grace < limits::CALLER_GRACE_MIN) {
+            return Err(Error::CallerGrace);
+        }
         let TunnelConfig { listen, outbound_only, advertise, advertise_tcp, .. } = self.tunnel;
         if outbound_only && advertise.or(advertise_tcp).is_some() {
             return Err(Error::OutboundOnly);

@@ -9,13 +9,11 @@
 //!
 //! This module runs on the process's multi-thread runtime. Each worker has its own runtime.
 
-use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
-use base64::Engine;
 use futures::FutureExt;
 use futures::future::LocalBoxFuture;
 use prometheus_client::registry::Registry;
@@ -24,8 +22,9 @@ use rialto_routing::health::shared_addresses;
 use rialto_routing::runtime::Runtime;
 use rialto_types::api::{ExplainRequest, Explanation};
 use rialto_types::edge::{EdgeExplainRequest, EdgeExplanation, EdgeTable};
-use rialto_types::error::{Chain, Code, Problem};
+use rialto_types::error::{Code, Problem};
 use rialto_types::finding::Finding;
+use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, Role, TrustDomain};
 use rialto_types::local::LocalTable;
 use rialto_types::quota::{Demands, QuotaShares};
@@ -55,8 +54,12 @@ use crate::worker::{self, Worker, WorkerGroup, WorkerOptions};
 use crate::workers::{Stopping, WorkerThreads, Workers};
 use crate::{handover, limits, traffic};
 
+mod anchors;
+mod safeguards;
 mod telemetry;
 
+use anchors::{fingerprints, insert_anchor, read_anchors};
+use safeguards::Safeguards;
 use telemetry::Telemetry;
 
 /// Runs a gateway until `stop`, then drains it.
@@ -154,7 +157,7 @@ impl Gateway {
         let (workers, threads, address) = Workers::start(config.workers(), &setup).await?;
         tracing::info!(%address, admin = %admin_address, gateway = %id, %cluster, "gateway is up");
 
-        let control = Arc::new(GatewayControl::new(&setup, workers, edge));
+        let control = Arc::new(GatewayControl::new(&config, &setup, workers, edge));
         let mut tasks = JoinSet::new();
         let component = subscribe::JoinedComponent {
             identity,
@@ -168,8 +171,8 @@ impl Gateway {
             snapshot_status: control.snapshot_state.clone(),
             agent_connected: control.agent_connected.clone(),
         };
-        let control_plane = component.start(control.clone(), &mut tasks);
         control.spawn_tasks(&mut tasks, admin);
+        let control_plane = component.start(control.clone(), &mut tasks);
         Ok(Self {
             handover_time_max: config.handover_time_max,
             drain_time_max: config.drain_time_max,
@@ -236,6 +239,7 @@ struct GatewayControl {
     /// Traffic reports waiting to be sent to the control plane.
     traffic: Outbox<TrafficReport>,
     quotas: LocalQuotas,
+    safeguards: Safeguards,
     /// Runtime counters for the current snapshot. The next snapshot's are derived from them.
     runtime: watch::Sender<Runtime>,
     /// The idle timeout of imports, if the cluster imports on request.
@@ -324,13 +328,26 @@ impl ConfigHandler for GatewayControl {
         self.routing.send_replace(routing);
     }
 
+    fn confirm_table(&self) {
+        self.safeguards.confirm_table();
+    }
+
+    fn apply_agreed_format(&self, format: Format) {
+        self.safeguards.set_agreed_format(format);
+    }
+
     fn findings(&self) -> Option<watch::Receiver<Vec<Finding>>> {
         Some(self.metrics.findings.subscribe())
     }
 }
 
 impl GatewayControl {
-    fn new(setup: &WorkerOptions, workers: Workers, edge: Option<EdgeControl>) -> Self {
+    fn new(
+        config: &Config,
+        setup: &WorkerOptions,
+        workers: Workers,
+        edge: Option<EdgeControl>,
+    ) -> Self {
         let WorkerOptions { cluster, identity, metrics, keys, .. } = setup;
         let mut registry = Registry::default();
         metrics.register(identity, &mut registry);
@@ -354,6 +371,7 @@ impl GatewayControl {
             is_stopping: watch::Sender::default(),
             traffic: Outbox::new(limits::TRAFFIC_REPORTS_WAITING_MAX),
             quotas: LocalQuotas::new(cluster.clone()),
+            safeguards: Safeguards::new(config.caller_grace()),
             runtime: watch::Sender::default(),
             import_timeout: watch::Sender::default(),
             edge,
@@ -392,6 +410,9 @@ impl GatewayControl {
         } else {
             tasks.spawn(control().check_addresses().map(|()| "the check of endpoint addresses"));
         }
+        let own = control();
+        let guarding = async move { own.safeguards.run(&own.workers, &own.metrics).await };
+        tasks.spawn(guarding.map(|()| "the expiry of identities"));
         let control = control();
         tasks.spawn(
             async move { control.quotas.run().map(|()| "the global rate limit task").await },
@@ -492,40 +513,6 @@ impl GatewayControl {
             }
         }
     }
-}
-
-fn insert_anchor(bundle: &mut TrustBundle, domain: &TrustDomain, der: &[u8]) {
-    if let Err(error) = bundle.insert(domain, der) {
-        tracing::warn!(%domain, error = %Chain(&error), "a trust anchor in the snapshot is \
-             invalid");
-    }
-}
-
-fn fingerprints(bundle: &TrustBundle) -> BTreeSet<(TrustDomain, String)> {
-    let of = |domain: &TrustDomain| {
-        let anchors = bundle.anchors(domain).iter();
-        anchors.map(|anchor| (domain.clone(), anchor.fingerprint().to_string())).collect::<Vec<_>>()
-    };
-    bundle.domains().flat_map(of).collect()
-}
-
-#[derive(Debug, thiserror::Error)]
-#[error("invalid trust anchor of cluster `{0}`: {1}")]
-struct InvalidAnchor(ClusterName, base64::DecodeError);
-
-fn read_anchors(
-    snapshot: &Snapshot,
-    local_domain: &TrustDomain,
-) -> Result<Vec<(TrustDomain, Vec<u8>)>, InvalidAnchor> {
-    let mut anchors = Vec::new();
-    for entry in snapshot.clusters.values().filter(|entry| entry.trust_domain != *local_domain) {
-        for anchor in &entry.anchors {
-            let der = base64::engine::general_purpose::STANDARD.decode(anchor);
-            let der = der.map_err(|error| InvalidAnchor(entry.name.clone(), error))?;
-            anchors.push((entry.trust_domain.clone(), der));
-        }
-    }
-    Ok(anchors)
 }
 
 impl Admin for GatewayControl {

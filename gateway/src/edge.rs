@@ -26,13 +26,14 @@ use rialto_routing::edge::{
     missing_imports,
 };
 use rialto_routing::failure::refusal::Rejection;
-use rialto_types::edge::{EdgeSettings, EdgeTable, ListenerProtocol};
+use rialto_types::edge::{BackendTarget, EdgeSettings, EdgeTable, ListenerProtocol};
 use rialto_types::error::Code;
-use rialto_types::finding::{Finding, FindingLevel};
+use rialto_types::finding::{Finding, FindingLevel, FindingOwner};
 use rialto_types::id::{ClusterName, GatewayName, ServiceName, SpiffeId};
 use rialto_types::resource::cluster::trust_domain;
 use rialto_types::resource::service::Transport;
 use rialto_types::snapshot::Snapshot;
+use rialto_wire::identity;
 
 use crate::access_log::EdgeRecord;
 use crate::call::permit::{Grant, Revocation};
@@ -142,7 +143,7 @@ impl EdgeState {
             return Some("the Gateway's listeners and routes from the agent");
         };
         if listeners.is_empty() {
-            None
+            Some("a valid listener of the Gateway; `rialto check` says why it has none")
         } else if listeners.iter().all(|listener| self.certificates.is_waiting(listener)) {
             Some("a usable certificate for one of the Gateway's listeners")
         } else {
@@ -163,6 +164,11 @@ impl EdgeState {
 impl FrontendTable for EdgeView {
     fn caller(&self) -> &SpiffeId {
         &self.state.caller
+    }
+
+    fn routes_to(&self, wanted: &ServiceName) -> bool {
+        let mut backends = self.router.table().rules.iter().flat_map(|rule| &rule.backends);
+        wanted.is_local() || backends.any(|it| matches!(&it.target, BackendTarget::Import { service, .. } if service == wanted))
     }
 
     /// Listeners of one port share a socket, so only adding or removing a port opens or closes one.
@@ -220,7 +226,10 @@ impl EdgeView {
                 .with_fix("export the service with that port, or correct the route's `backendRefs`")
         };
         let missing = missing_imports(snapshot, table).into_iter().take(limits::EDGE_FINDINGS_MAX);
-        unbound.chain(self.state.certificates.findings()).chain(missing.map(finding)).collect()
+        let certificates = self.state.certificates.findings(identity::now());
+        let owner = FindingOwner::Namespace(table.gateway.namespace.clone());
+        let findings = unbound.chain(certificates).chain(missing.map(finding));
+        findings.map(|finding| finding.with_owner(owner.clone())).collect()
     }
 
     pub(crate) fn faults(&self, unbound_ports: BTreeSet<(Transport, u16)>) -> ListenerFaults {

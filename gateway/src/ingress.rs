@@ -26,7 +26,13 @@ use tokio::task::AbortHandle;
 
 use crate::config::CaptureMode;
 use crate::limits;
-use crate::shared::{FrontendTable, Tables, WorkerState};
+use crate::shared::{FrontendTable, LoopTargets, Tables, WorkerState};
+
+mod claim;
+mod loops;
+
+use claim::PortClaim;
+use loops::OwnAddresses;
 
 /// A connection from a local workload, and the service port that it dialled. With a frontend, they
 /// are its name and the listener's port until it selects a service.
@@ -111,6 +117,7 @@ struct IngressListener {
     /// `None` for UDP, where the task owns the socket.
     socket: Option<Rc<TcpListener>>,
     task: AbortHandle,
+    _claim: Option<PortClaim>,
 }
 
 /// The original destination of a listener's connections.
@@ -168,8 +175,13 @@ impl IngressListeners {
             if self.open.contains_key(&listening) {
                 continue;
             }
+            let claim = match tables.frontend {
+                Some(_) => PortClaim::acquire(listening, &owner.service),
+                None => Ok(None),
+            };
             let target = ListenerTarget { address: listening.address.ip(), owner, port };
-            match IngressListener::start(listening, target, &self.handlers) {
+            let start = |claim| IngressListener::start(listening, target, claim, &self.handlers);
+            match claim.and_then(start) {
                 Ok(listener) => {
                     self.failed.remove(&listening);
                     self.open.insert(listening, listener);
@@ -187,6 +199,19 @@ impl IngressListeners {
             }
         }
         shared.metrics.workers.update(worker, |stats| stats.listeners = self.open.len());
+        shared.loops.targets.replace(self.find_loops(&tables));
+    }
+
+    fn find_loops(&self, Tables { snapshot, local, .. }: &Tables) -> LoopTargets {
+        let forwarded = snapshot.services.values().filter(|_| self.capture == CaptureMode::Ports);
+        let forwarded = forwarded.flat_map(|it| it.addresses()).flat_map(|(_, ips, _)| ips);
+        let own = OwnAddresses {
+            listeners: self.open.keys().copied().collect(),
+            interfaces: interface_addresses().collect(),
+            forwarded: forwarded.copied().collect(),
+        };
+        let callable = local.services.iter().filter(|it| snapshot.services.contains_key(it.0));
+        own.find_loops(callable.map(|(name, endpoints)| (name, &**endpoints)))
     }
 
     pub(crate) fn failed_ports(&self) -> BTreeSet<(Transport, u16)> {
@@ -224,6 +249,7 @@ impl IngressListener {
     fn start(
         listen_address: ListenAddress,
         target: ListenerTarget,
+        claim: Option<PortClaim>,
         handlers: &ListenerHandlers,
     ) -> io::Result<Self> {
         match listen_address.transport {
@@ -231,7 +257,7 @@ impl IngressListener {
                 let socket = Rc::new(listen(listen_address.address)?);
                 let accepting = accept_loop(handlers.clone(), Rc::clone(&socket), target.clone());
                 let task = tokio::task::spawn_local(accepting).abort_handle();
-                Ok(Self { target, socket: Some(socket), task })
+                Ok(Self { target, socket: Some(socket), task, _claim: claim })
             }
             Transport::Udp => {
                 let socket = bind_udp(listen_address.address)?;
@@ -240,7 +266,7 @@ impl IngressListener {
                 let host_address = handlers.host_address.clone();
                 let listener = UdpListener { socket, service, endpoint, port, host_address };
                 let task = (handlers.spawn_udp)(listener);
-                Ok(Self { target, socket: None, task })
+                Ok(Self { target, socket: None, task, _claim: claim })
             }
         }
     }
@@ -396,13 +422,15 @@ async fn accept_loop(handlers: ListenerHandlers, socket: Rc<TcpListener>, target
 
 /// The first address of this host that the local table lists as a caller.
 fn host_address(table: &LocalTable) -> Option<IpAddr> {
-    let interfaces = nix::ifaddrs::getifaddrs().ok()?;
-    let addresses = interfaces.filter_map(|interface| {
+    interface_addresses().find(|address| table.callers.contains_key(address))
+}
+
+fn interface_addresses() -> impl Iterator<Item = IpAddr> {
+    nix::ifaddrs::getifaddrs().into_iter().flatten().filter_map(|interface| {
         let address = interface.address?;
         let v4 = address.as_sockaddr_in().map(|address| IpAddr::V4(address.ip()));
         v4.or_else(|| address.as_sockaddr_in6().map(|address| IpAddr::V6(address.ip())))
-    });
-    addresses.into_iter().find(|address| table.callers.contains_key(address))
+    })
 }
 
 #[cfg(test)]

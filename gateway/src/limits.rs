@@ -251,6 +251,18 @@ pub(crate) const EDGE_PROXY_HEADER_PEEK_BYTES: usize = 4 * 1024 + 16;
 pub(crate) const EDGE_CERTIFICATE_RELOAD_INTERVAL: Duration = Duration::from_secs(2);
 /// Bytes of a certificate or key file: the most that a Kubernetes Secret holds.
 pub(crate) const EDGE_CERTIFICATE_FILE_BYTES_MAX: u64 = 1024 * 1024;
+/// An edge warns this long before a certificate expires, but only in the last sixth of its
+/// lifetime, because ACME clients renew when a third is left.
+pub(crate) const EDGE_CERTIFICATE_WARNING_TIME: Duration = Duration::from_secs(14 * 24 * 3_600);
+pub(crate) const EDGE_CERTIFICATE_WARNING_DIVISOR: u32 = 6;
+/// Edges that one request may pass. Real chains have two or three.
+pub(crate) const EDGE_HOPS_MAX: u8 = 8;
+/// Services with endpoints at a gateway's own listeners that it reports.
+pub(crate) const LOOP_FINDINGS_MAX: usize = 4;
+/// The default of `callerGrace` in Kubernetes. A standby agent takes over in half of this time.
+pub(crate) const CALLER_GRACE_DEFAULT: Duration = Duration::from_secs(45);
+/// The least `callerGrace`: a connected agent confirms the table several times within it.
+pub(crate) const CALLER_GRACE_MIN: Duration = Duration::from_secs(10);
 /// Findings of one kind that an edge reports, so that its other findings keep their place.
 pub(crate) const EDGE_FINDINGS_MAX: usize = 4;
 /// How long an open call may continue after its route has replaced its backend. Ordinary requests

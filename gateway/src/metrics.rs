@@ -115,6 +115,7 @@ pub struct Metrics {
     pub listener_failures: Counter,
     pub panics: Counter,
     pub snapshot_index: Gauge,
+    pub callers_expired: Gauge,
     /// Each worker's current gauges.
     pub workers: Arc<WorkerStatsMap>,
     /// Problems that an operator must fix. They are text, so they cannot be metrics.
@@ -219,6 +220,8 @@ impl Metrics {
         let failures = self.listener_failures.clone();
         registry.register("listener_failures", "listeners that could not be opened", failures);
         registry.register("panics", "tasks that panicked", self.panics.clone());
+        let help = "1 while new connections have no identity, because no agent confirms them";
+        registry.register("callers_expired", help, self.callers_expired.clone());
         let index = self.snapshot_index.clone();
         registry.register("snapshot_index", "index of the current snapshot's revision", index);
         self.exported.register(registry);

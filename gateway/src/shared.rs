@@ -18,6 +18,7 @@ use crate::udp_flows::UdpFlows;
 mod demand;
 mod flows;
 mod health;
+mod loop_guard;
 mod snapshot_watch;
 mod tables;
 mod unknown_sources;
@@ -25,12 +26,14 @@ mod unknown_sources;
 pub(crate) use demand::{DemandTracker, OpenCall};
 pub(crate) use flows::{FlowGuard, FlowTracker};
 pub(crate) use health::HealthTracker;
-pub(crate) use tables::{FrontendTable, TableStore, Tables};
+pub(crate) use loop_guard::{LoopGuard, LoopTargets};
+pub(crate) use tables::{CallerValidity, FrontendTable, TableStore, Tables};
 
 /// The components of one worker. Each has one job, and none depends on another.
 pub(crate) struct WorkerState {
     pub(crate) tables: TableStore,
     pub(crate) health: HealthTracker,
+    pub(crate) loops: LoopGuard,
     pub(crate) flows: Rc<FlowTracker>,
     pub(crate) udp_flows: Rc<UdpFlows>,
     pub(crate) pool: TunnelPool,

@@ -115,6 +115,7 @@ impl Worker {
                     on_event,
                 ),
                 demand: DemandTracker::default(),
+                loops: Default::default(),
                 scratch: ScratchBuffer::new(metrics.memory.clone()),
                 metrics,
                 telemetry,

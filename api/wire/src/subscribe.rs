@@ -25,6 +25,7 @@ use rialto_types::api::{ExplainRequest, Explanation};
 use rialto_types::edge::{EdgeExplainRequest, EdgeExplanation, EdgeTable};
 use rialto_types::error::{Code, Problem};
 use rialto_types::finding::Finding;
+use rialto_types::format::Format;
 use rialto_types::local::LocalTable;
 use rialto_types::snapshot::Snapshot;
 use rialto_types::{quota, traffic};
@@ -94,4 +95,10 @@ pub trait ConfigHandler: Send + Sync + 'static {
 
     /// Receives the agent's view of whether the platform still routes connections here.
     fn apply_routing(&self, _routing: Routing) {}
+
+    /// Called every few seconds while an agent keeps the applied local table current.
+    fn confirm_table(&self) {}
+
+    /// Receives the format that the control plane stores, with each of its heartbeats.
+    fn apply_agreed_format(&self, _format: Format) {}
 }

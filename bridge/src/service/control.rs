@@ -139,6 +139,7 @@ fn build_heartbeat(node: &Node, cluster: &ClusterName) -> Heartbeat {
         bridges: node.advertised_addresses(),
         takes_traffic: true,
         format: Format::CURRENT.into(),
+        agreed_format: node.store.format().into(),
         trust: trust::expected_digest(&node.members.identity().bundle(), Some(cluster)),
         ..Heartbeat::default()
     }

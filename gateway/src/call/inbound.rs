@@ -16,7 +16,9 @@ use rialto_routing::failure::retry::{
 use rialto_types::resource::service::Transport;
 
 use super::permit::{AdmissionRequest, CheckedPermit, ServedBy};
-use super::{AttemptError, CallAbort, CallProtocol, EndpointAttempt, RequestView, as_call};
+use super::{
+    AttemptError, CallAbort, CallProtocol, EndpointAttempt, RequestView, as_call, check_loop,
+};
 use crate::observe::FlowInfo;
 use crate::shared::{Tables, WorkerState};
 
@@ -55,7 +57,10 @@ impl Inbound<'_> {
                 EndpointAttempt { address, port, flow, permit: &permit, tables, retry: None };
             let admission = AdmissionRequest { shared, call, transport, token };
             let served = pin!(protocol.proxy_to_endpoint(&attempt));
-            let served = admission.while_permitted(checked_version, port, served).await?;
+            let served = match check_loop(shared, call, (transport, address)) {
+                Ok(()) => admission.while_permitted(checked_version, port, served).await?,
+                Err(failed) => Err(failed),
+            };
             let AttemptError { failure, reason, rejection, can_replay } = match served {
                 Ok(done) => return Ok(done),
                 Err(failed) => failed,

@@ -22,11 +22,12 @@ use rialto_types::resource::service::Transport;
 use rialto_wire::identity;
 use tokio::time::{Instant, sleep};
 
+use super::caller_grant::CallerGrant;
 use super::permit::{AdmissionRequest, CheckedPermit, Grant, ServedBy, hold, until_revoked};
 use super::select::{CallTarget, SelectedTarget, TargetQuery, TargetSelector};
 use super::{
     AttemptError, CallAbort, CallProtocol, EndpointAttempt, HoldReason, RequestView, as_call,
-    token_without_key,
+    check_loop, token_without_key,
 };
 use crate::limits;
 use crate::observe::FlowInfo;
@@ -92,6 +93,8 @@ pub(crate) async fn run_flow<P: PeerProtocol>(
     grant: Option<&dyn Grant>,
     protocol: &mut P,
 ) -> Result<P::Done, CallAbort> {
+    let by_identity = CallerGrant::of(&shared.tables, flow, query.service);
+    let grant = grant.or(by_identity.as_ref().map(|it| it as &dyn Grant));
     grant.inspect(|grant| grant.on_start(flow));
     let timeout = (query.flow.transport() == Transport::Tcp).then_some(limits::FLOW_OPEN_TIME_MAX);
     let retries = Retries::new(RetryKind::Flow, query.draw);
@@ -305,6 +308,9 @@ impl Outbound<'_> {
         let attempt = EndpointAttempt { address, port, flow: self.flow, permit, tables, retry };
         let call = &as_call(self.flow, self.request);
         let request = self.admission_request(call);
+        if let Err(failed) = check_loop(self.shared, call, (request.transport, address)) {
+            return Ok(Err(failed));
+        }
         let served = pin!(protocol.proxy_to_endpoint(&attempt));
         request.while_permitted(*checked_version, port, served).await
     }

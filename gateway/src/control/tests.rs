@@ -157,6 +157,7 @@ async fn start(dir: &Path) -> (Running, CancellationToken) {
         otlp: None,
         trace_share: None,
         handover_time_max: Duration::ZERO,
+        caller_grace: None,
         drain_time_max: Duration::from_secs(5),
         certificate_grace: Duration::ZERO,
     };

@@ -22,7 +22,7 @@ use rialto_types::error::Chain;
 use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::id::Timestamp;
 use rialto_types::text::plain_pem;
-use rialto_wire::identity::{crypto, host_cert};
+use rialto_wire::identity::{self, crypto, host_cert};
 use rustls::ServerConfig;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
@@ -51,10 +51,18 @@ struct FileLabel {
 struct StoredCertificate {
     /// The last good certificate.
     current: Option<Arc<CertifiedKey>>,
+    /// That of `current`.
+    validity: Validity,
     /// The hash of both files when they were last parsed.
     hash: Vec<u8>,
     /// Why the files cannot be used as they are now.
     problem: Option<String>,
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+struct Validity {
+    from: Timestamp,
+    until: Timestamp,
 }
 
 /// Keeps a listener serving when its `certificateRefs` change: in Kubernetes, only new pods mount
@@ -75,6 +83,54 @@ enum CertificateError {
     Key(PathBuf),
     #[error("the key in `{}` does not belong to the first certificate of its chain", .0.display())]
     Mismatch(PathBuf),
+    #[error("the certificate in `{path}` expired at {1}", path = .0.display())]
+    Expired(PathBuf, Timestamp),
+    #[error("the certificate in `{path}` is not valid before {1}", path = .0.display())]
+    NotYetValid(PathBuf, Timestamp),
+}
+
+impl Validity {
+    fn includes(self, now: Timestamp) -> bool {
+        (self.from..=self.until).contains(&now)
+    }
+
+    fn check(self, files: &CertificateFiles, now: Timestamp) -> Result<(), CertificateError> {
+        if now > self.until {
+            Err(CertificateError::Expired(files.chain.clone(), self.until))
+        } else if now < self.from {
+            Err(CertificateError::NotYetValid(files.chain.clone(), self.from))
+        } else {
+            Ok(())
+        }
+    }
+
+    fn ends_soon(self, now: Timestamp) -> bool {
+        let last_part = self.from.age(self.until) / limits::EDGE_CERTIFICATE_WARNING_DIVISOR;
+        now.age(self.until) < last_part.min(limits::EDGE_CERTIFICATE_WARNING_TIME)
+    }
+}
+
+impl StoredCertificate {
+    fn finding(&self, files: &CertificateFiles, now: Timestamp) -> Option<Finding> {
+        use FindingLevel::{Failed, Warning};
+        let validity = self.current.as_ref().map(|_| self.validity.check(files, now));
+        let (level, text) = match (validity, &self.problem) {
+            (Some(Err(error)), _) => (Failed, format!("clients reject an edge: {error}")),
+            (None, Some(problem)) => {
+                (Failed, format!("an edge cannot load a listener's certificate: {problem}"))
+            }
+            (Some(Ok(())), Some(problem)) => {
+                (Warning, format!("an edge keeps its last good certificate: {problem}"))
+            }
+            (Some(Ok(())), None) if self.validity.ends_soon(now) => {
+                let (path, until) = (files.chain.display(), self.validity.until);
+                (Warning, format!("an edge's certificate in `{path}` expires at {until}"))
+            }
+            (Some(Ok(())) | None, None) => return None,
+        };
+        let fix = "renew or correct the Secret or files that the listener's `certificateRefs` name";
+        Some(Finding::new("certificates", level, text).with_fix(fix))
+    }
 }
 
 impl CertificateStore {
@@ -151,18 +207,13 @@ impl CertificateStore {
     }
 
     /// Certificate files that an operator must fix.
-    pub(crate) fn findings(&self) -> Vec<Finding> {
-        let finding = |entry: &StoredCertificate| {
-            let problem = entry.problem.as_ref()?;
-            let (level, effect) = match entry.current {
-                Some(_) => (FindingLevel::Warning, "an edge keeps its last good certificate"),
-                None => (FindingLevel::Failed, "an edge cannot load a listener's certificate"),
-            };
-            let fix = "correct the Secret or the files that the listener's `certificateRefs` name";
-            Some(Finding::new("certificates", level, format!("{effect}: {problem}")).with_fix(fix))
-        };
+    pub(crate) fn findings(&self, now: Timestamp) -> Vec<Finding> {
         let entries = self.entries.read();
-        entries.values().filter_map(finding).take(limits::EDGE_FINDINGS_MAX).collect()
+        let mut findings: Vec<Finding> =
+            entries.iter().filter_map(|(files, entry)| entry.finding(files, now)).collect();
+        findings.sort_by_key(|finding| finding.level != FindingLevel::Failed);
+        findings.truncate(limits::EDGE_FINDINGS_MAX);
+        findings
     }
 
     fn certificates_of(&self, listener: &EdgeListener) -> Vec<Arc<CertifiedKey>> {
@@ -178,9 +229,13 @@ impl CertificateStore {
         if usable.is_empty() { history.previous.clone() } else { usable }
     }
 
+    /// Those that are valid now come first. The others still serve clients that check no date.
     fn usable(&self, files: &[CertificateFiles]) -> Vec<Arc<CertifiedKey>> {
         let entries = self.entries.read();
-        files.iter().filter_map(|it| entries.get(it)?.current.clone()).collect()
+        let now = identity::now();
+        let mut stored: Vec<_> = files.iter().filter_map(|it| entries.get(it)).collect();
+        stored.sort_by_key(|entry| !entry.validity.includes(now));
+        stored.into_iter().filter_map(|entry| entry.current.clone()).collect()
     }
 
     fn refresh(&self, files: &CertificateFiles) {
@@ -195,8 +250,18 @@ impl CertificateStore {
         let mut entries = self.entries.write();
         let Some(entry) = entries.get_mut(files) else { return };
         entry.hash = hash;
+        let now = identity::now();
+        let parsed = parsed.and_then(|(certificate, validity)| {
+            if entry.validity.includes(now) {
+                // Without the hash, the files are parsed again until they are valid.
+                validity.check(files, now).inspect_err(|_| entry.hash.clear())?;
+            }
+            Ok((certificate, validity))
+        });
         match parsed {
-            Ok((certificate, expires)) => {
+            Ok((certificate, validity)) => {
+                let expires = validity.until;
+                entry.validity = validity;
                 entry.current = Some(Arc::new(certificate));
                 entry.problem = None;
                 drop(entries);
@@ -262,21 +327,20 @@ fn hash_of(chain: &[u8], key: &[u8]) -> Vec<u8> {
     context.finish().as_ref().to_vec()
 }
 
-/// Also returns when the certificate expires. The errors of the PEM parser are dropped, because
-/// they quote lines.
+/// The errors of the PEM parser are dropped, because they quote lines.
 fn parse(
     files: &CertificateFiles,
     chain: &[u8],
     key: &[u8],
-) -> Result<(CertifiedKey, Timestamp), CertificateError> {
+) -> Result<(CertifiedKey, Validity), CertificateError> {
     let bad_chain = || CertificateError::Chain(files.chain.clone());
     let bad_key = || CertificateError::Key(files.key.clone());
     let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(&plain_pem(chain)).collect();
     let chain = chain.map_err(|_| bad_chain())?;
-    let expires = chain.first().and_then(host_cert::expiry).ok_or_else(bad_chain)?;
+    let (from, until) = chain.first().and_then(host_cert::validity).ok_or_else(bad_chain)?;
     let key = PrivateKeyDer::from_pem_slice(&plain_pem(key)).map_err(|_| bad_key())?;
     match CertifiedKey::from_der(chain, key, crypto::provider()) {
-        Ok(certificate) => Ok((certificate, expires)),
+        Ok(certificate) => Ok((certificate, Validity { from, until })),
         Err(rustls::Error::InconsistentKeys(_)) => {
             Err(CertificateError::Mismatch(files.key.clone()))
         }

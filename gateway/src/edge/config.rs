@@ -121,6 +121,7 @@ impl EdgeConfig {
             handover_time_max: self.handover_time_max,
             drain_time_max: self.drain_time_max,
             certificate_grace: self.certificate_grace,
+            caller_grace: None,
         }
     }
 }

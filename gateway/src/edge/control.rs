@@ -117,7 +117,7 @@ impl EdgeControl {
             "settings": table.settings,
             "listeners": table.listeners,
             "rules": table.rules.len(),
-            "certificates": self.state.certificates.findings(),
+            "certificates": self.state.certificates.findings(identity::now()),
         })
     }
 

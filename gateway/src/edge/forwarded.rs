@@ -5,13 +5,27 @@ use std::net::IpAddr;
 
 use crate::http::RequestHead;
 
+/// Counts the edges that a request has passed. The first edge does not write it.
+const HOPS: &str = "rialto-hops";
+
+/// How many edges a request has passed before this one. A client can only harm itself by lying.
+pub(super) fn earlier_hops(head: &RequestHead) -> u8 {
+    let text = |name: &str| str::from_utf8(head.headers().value(name.as_bytes())?).ok();
+    let is_from_edge = || text("forwarded").is_some_and(|value| value.contains(";host=\""));
+    text(HOPS).and_then(|count| count.parse().ok()).unwrap_or_else(|| is_from_edge().into())
+}
+
 /// Replaces the reserved headers. `host` is a validated `Host`, which has no quote or backslash.
 pub(super) fn replace(head: &mut RequestHead, client: IpAddr, scheme: &str, host: &str) {
     let address = client.to_string();
     // RFC 7239, sections 4 and 6: a value with a colon is quoted.
     let (open, close) = if client.is_ipv6() { ("\"[", "]\"") } else { ("", "") };
     let forwarded = ["for=", open, &address, close, ";proto=", scheme, ";host=\"", host, "\""];
+    let hops = earlier_hops(head);
     head.remove_headers(is_reserved);
+    if hops > 0 {
+        head.add_header(HOPS, hops.saturating_add(1).to_string().as_bytes());
+    }
     head.add_header("x-forwarded-for", address.as_bytes());
     head.add_header("x-forwarded-proto", scheme.as_bytes());
     head.add_header("x-forwarded-host", host.as_bytes());

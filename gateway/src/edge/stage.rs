@@ -16,6 +16,7 @@ use crate::access_log::EdgeRecord;
 use crate::call::permit::{Grant, Revocation};
 use crate::http::pipeline::{ClientInfo, Ended, Request, RequestAbort, RouteResponse, Stage, Step};
 use crate::http::{CodecError, HttpVersion, LocalResponse, RequestHead, http_request};
+use crate::limits;
 use crate::observe::FlowInfo;
 use crate::shared::{Tables, WorkerState};
 
@@ -35,6 +36,15 @@ impl Stage for EdgeClient {
         let host = host_of(received).ok_or(CodecError::HostMissing)?;
         record(flow).host = Some(host.to_owned());
         view.admit_request(address).map_err(rate_limited)?;
+        if forwarded::earlier_hops(received) >= limits::EDGE_HOPS_MAX {
+            let text =
+                "the route's backend leads back to an edge; give it the server's own address";
+            return Err(RequestAbort::Local(LocalResponse::new(
+                Code::RouteWithoutBackend,
+                "loop",
+                text,
+            )));
+        }
 
         // Rules match on what the service will get, never on what a client has forged.
         request.edit_head(|head| forwarded::replace(head, address, scheme, host));
@@ -61,8 +71,9 @@ impl Stage for EdgeClient {
         // A browser's choice of HTTP/2 says nothing about the backend, but gRPC needs it.
         let is_http2 = received.version() == HttpVersion::Http2 && received.is_grpc();
         let listener = Some((if self.is_tls { Scheme::Https } else { Scheme::Http }, self.port));
+        let opened = request.downstream.opened;
         request.downstream =
-            ClientInfo { address, service, endpoint: None, port, is_http2, listener };
+            ClientInfo { address, opened, service, endpoint: None, port, is_http2, listener };
         Ok(())
     }
 

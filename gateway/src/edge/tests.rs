@@ -260,13 +260,13 @@ async fn certificates_follow_the_server_name_and_a_bad_file_keeps_the_last_good_
             std::fs::write(&first.files.key, bad).expect("writes");
             store.reload();
             first.connect(edge.connect().await, HOST).await.expect("the last good certificate");
-            let reported = format!("{:?} {store:?}", store.findings());
+            let reported = format!("{:?} {store:?}", store.findings(identity::now()));
             assert!(reported.contains("last good") && !reported.contains(secret), "{reported}");
         }
 
         let second = Certificate::write(dir.path(), HOST);
         store.reload();
-        assert!(store.findings().is_empty());
+        assert!(store.findings(identity::now()).is_empty());
         second.connect(edge.connect().await, HOST).await.expect("the new certificate");
         first.connect(edge.connect().await, HOST).await.expect_err("the old one is gone");
         open.write_all(b"x").await.expect("writes");
@@ -301,6 +301,35 @@ async fn a_listener_keeps_its_certificate_until_the_one_that_replaces_it_loads()
     .await;
 }
 
+#[tokio::test]
+async fn a_certificate_outside_its_dates_displaces_no_valid_one_and_is_reported() {
+    local(async {
+        let [dir, other] = [(); 2].map(|()| tempfile::tempdir().expect("a directory"));
+        let (mut edge, good, world, _origin) = terminating_edge(dir.path()).await;
+        let store = &Arc::clone(&edge.state).certificates;
+        let level_at =
+            |time: &str| Some(store.findings(time.parse().expect("a time")).first()?.level);
+        assert_eq!(level_at("2999-12-01T00:00:00Z"), None);
+        assert_eq!(level_at("2999-12-20T00:00:00Z"), Some(FindingLevel::Warning));
+        assert_eq!(level_at("3000-01-02T00:00:00Z"), Some(FindingLevel::Failed));
+
+        for (years, problem) in [(2000..2001, "expired at"), (2900..2901, "not valid before")] {
+            Certificate::write_for_years(dir.path(), HOST, years);
+            store.reload();
+            good.connect(edge.connect().await, HOST).await.expect("the valid certificate");
+            let found = store.findings(identity::now()).remove(0);
+            assert!(found.level == FindingLevel::Warning && found.text.contains(problem));
+        }
+
+        let expired = Certificate::write_for_years(other.path(), HOST, 2000..2001);
+        edge.table.listeners[0].certificates.insert(0, expired.files);
+        edge.apply(&world);
+        good.connect(edge.connect().await, HOST).await.expect("the second certificate");
+        assert_eq!(store.findings(identity::now())[0].level, FindingLevel::Failed);
+    })
+    .await;
+}
+
 #[test]
 fn an_edge_is_not_ready_while_no_listener_can_serve() {
     let state = EdgeState::new(&config(&[]), &name("east")).expect("starts");
@@ -314,7 +343,7 @@ fn an_edge_is_not_ready_while_no_listener_can_serve() {
     assert_eq!(pending(&table, 2), None);
     assert!(pending(&table, 0).is_some_and(|it| it.contains("port")));
     table.listeners.clear();
-    assert_eq!(pending(&table, 0), None);
+    assert!(pending(&table, 0).is_some_and(|it| it.contains("a valid listener")));
 }
 
 #[tokio::test]
@@ -559,8 +588,14 @@ pub(crate) struct Certificate {
 
 impl Certificate {
     pub(crate) fn write(dir: &Path, host: &str) -> Self {
+        Self::write_for_years(dir, host, 2000..3000)
+    }
+
+    fn write_for_years(dir: &Path, host: &str, years: std::ops::Range<i32>) -> Self {
         let key = rcgen::KeyPair::generate().expect("a key");
-        let params = rcgen::CertificateParams::new(vec![host.to_owned()]).expect("a name");
+        let mut params = rcgen::CertificateParams::new(vec![host.to_owned()]).expect("a name");
+        params.not_before = rcgen::date_time_ymd(years.start, 1, 1);
+        params.not_after = rcgen::date_time_ymd(years.end, 1, 1);
         let certificate = params.self_signed(&key).expect("signs");
         let chain = dir.join(format!("{host}.crt"));
         let files = CertificateFiles { chain, key: dir.join(format!("{host}.key")) };

@@ -174,8 +174,8 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
             self.caller = tables.caller(self.downstream.address);
             self.tables = Rc::clone(&tables);
         }
-        let ClientInfo { address, service, port, .. } = self.downstream;
-        let caller = self.caller.clone();
+        let ClientInfo { address, opened, service, port, .. } = self.downstream;
+        let caller = self.http.shared.tables.unless_expired(self.caller.clone(), opened);
         let mut flow = FlowInfo::outbound(caller, address, service.clone(), port, rand::random());
         pipeline::stages(self.first).for_each(|it| it.on_start(&self.http.shared, head, &mut flow));
         (tables, flow)

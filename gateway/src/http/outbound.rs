@@ -44,8 +44,15 @@ pub(crate) async fn serve(
         let service = &incoming.service;
         let port = incoming.port;
         let endpoint = incoming.endpoint.as_ref();
-        let downstream =
-            ClientInfo { address, service, endpoint, port, is_http2: false, listener: None };
+        let downstream = ClientInfo {
+            address,
+            opened: clock::coarse(),
+            service,
+            endpoint,
+            port,
+            is_http2: false,
+            listener: None,
+        };
         let sink = ClientSink::new(writer, http.limits.get().half_close_timeout).with_tls(tls);
         let mut client = ClientHandler::new(http, downstream, first.as_deref(), source, sink);
         prefetched(pin!(serve_requests(&mut client))).await

@@ -14,7 +14,7 @@ use std::cell::OnceCell;
 use std::net::IpAddr;
 use std::pin::pin;
 use std::rc::Rc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use rialto_gateway_http::error::CodecError;
@@ -101,6 +101,8 @@ pub(crate) struct Ended<'a> {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ClientInfo<'a> {
     pub(crate) address: IpAddr,
+    /// When the client connected.
+    pub(crate) opened: Instant,
     pub(crate) service: &'a ServiceName,
     /// Set if the client dialled one endpoint. The service's routes and fallback then do not apply.
     pub(crate) endpoint: Option<&'a EndpointName>,

@@ -105,3 +105,51 @@ async fn an_import_port_accepts_pods_of_either_ip_family() {
         TcpStream::connect((outbound, own)).await.expect("it is open");
     }
 }
+
+#[tokio::test]
+async fn only_edges_of_one_gateway_share_an_address() {
+    let reserved = listen((Ipv4Addr::LOCALHOST, 0).into()).expect("listens");
+    let port = reserved.local_addr().expect("bound").port();
+    let claim = |transport, host, gateway: &str| {
+        let at = ListenAddress { transport, address: ([127, 0, 0, host], port).into() };
+        PortClaim::acquire(at, &gateway.parse().expect("a name"))
+    };
+    let first = claim(Transport::Tcp, 1, "shop/public").expect("free");
+    claim(Transport::Tcp, 1, "shop/public").expect("its successor");
+    claim(Transport::Tcp, 1, "shop/staff").expect_err("taken");
+    claim(Transport::Tcp, 2, "shop/staff").expect("another address");
+    claim(Transport::Udp, 1, "shop/staff").expect("another transport");
+    drop(first);
+    claim(Transport::Tcp, 1, "shop/staff").expect("free again");
+}
+
+#[test]
+fn endpoints_at_the_gateways_own_listeners_are_loops() {
+    let parse = |text: &str| text.parse::<SocketAddr>().expect("an address");
+    let listener = |text| ListenAddress { transport: Transport::Tcp, address: parse(text) };
+    let own = OwnAddresses {
+        listeners: ["[fd00::5]:80", "0.0.0.0:443"].map(listener).into(),
+        interfaces: [[10, 0, 0, 1].into()].into(),
+        forwarded: [[10, 96, 0, 9].into()].into(),
+    };
+    let name: ServiceName = "shop/web".parse().expect("a name");
+    for (targets, loops) in [
+        (["[fd00::5]:80", "10.0.0.2:80"], 1),
+        (["10.96.0.9:80", "10.0.0.2:80"], 1),
+        (["127.0.0.1:443", "10.0.0.2:80"], 1),
+        (["10.0.0.1:443", "10.0.0.2:443"], 2),
+        (["10.0.0.1:80", "10.0.0.2:443"], 0),
+    ] {
+        let targets = targets.map(parse);
+        let endpoints = targets.map(|target| rialto_types::local::LocalEndpoint {
+            address: target.ip(),
+            ports: [(80, target.port())].into(),
+            udp_ports: [(80, 81)].into(),
+            health: Default::default(),
+            hostname: None,
+        });
+        let found = own.find_loops([(&name, &endpoints[..])].into_iter());
+        let found: Vec<_> = found.values().flatten().map(|it| it.1).collect();
+        assert_eq!(found, targets[..loops]);
+    }
+}

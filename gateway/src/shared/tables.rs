@@ -1,7 +1,7 @@
 //! The routing tables that a worker currently serves.
 
 use std::any::Any;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::net::{IpAddr, SocketAddr};
@@ -37,6 +37,9 @@ pub(crate) struct Tables {
 pub(crate) trait FrontendTable: Any + Debug + Send + Sync {
     /// The caller of every call.
     fn caller(&self) -> &SpiffeId;
+
+    /// Whether a route names the service.
+    fn routes_to(&self, service: &ServiceName) -> bool;
 
     /// The name that stands in for a call's service until one is selected, and the addresses.
     fn listeners(&self) -> (&ServiceName, Vec<(Transport, SocketAddr)>);
@@ -79,6 +82,19 @@ impl Tables {
     }
 }
 
+/// Whether the local table still says who has an address (decision 0130).
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum CallerValidity {
+    /// Addresses keep their owners, as on most machines.
+    #[default]
+    Unlimited,
+    Current,
+    /// No agent has confirmed the table since `confirmed`, so an address may have a new owner.
+    Expired {
+        confirmed: Instant,
+    },
+}
+
 /// Holds the current tables and announces their changes.
 pub(crate) struct TableStore {
     current: RefCell<Rc<Tables>>,
@@ -86,12 +102,19 @@ pub(crate) struct TableStore {
     /// Separate from `changed`, because every open call waits for it.
     pub(crate) snapshots: SnapshotCounter,
     unknown_sources: RefCell<UnknownSources>,
+    validity: Cell<CallerValidity>,
 }
 
 impl TableStore {
     pub(crate) fn new(tables: Tables) -> Self {
-        let (changed, snapshots, unknown_sources) = Default::default();
-        Self { current: RefCell::new(Rc::new(tables)), changed, snapshots, unknown_sources }
+        let (changed, snapshots, unknown_sources, validity) = Default::default();
+        Self {
+            current: RefCell::new(Rc::new(tables)),
+            changed,
+            snapshots,
+            unknown_sources,
+            validity,
+        }
     }
 
     pub(crate) fn current(&self) -> Rc<Tables> {
@@ -106,17 +129,53 @@ impl TableStore {
     pub(super) fn replace(&self, tables: Tables) -> Rc<Tables> {
         self.changed.notify_waiters();
         let frontend = |it: &Tables| it.frontend.as_ref().map(|it| Arc::as_ptr(it).addr());
-        let routes = |it: &Tables| (Arc::as_ptr(&it.snapshot), frontend(it));
+        let routes = |it: &Tables| (Arc::as_ptr(&it.snapshot), frontend(it), it.local.epoch);
         if self.with(routes) != routes(&tables) {
             self.snapshots.increment();
         }
         self.current.replace(Rc::new(tables))
     }
 
+    pub(crate) fn caller_validity(&self) -> CallerValidity {
+        self.validity.get()
+    }
+
+    pub(crate) fn set_caller_validity(&self, validity: CallerValidity) {
+        self.validity.set(validity);
+        self.changed.notify_waiters();
+        self.snapshots.increment();
+    }
+
+    /// Removes an expired identity. A connection that was `opened` while the table was current
+    /// keeps its identity, because it cannot pass to the address's next owner.
+    pub(crate) fn unless_expired(&self, mut caller: CallerInfo, opened: Instant) -> CallerInfo {
+        if let CallerValidity::Expired { confirmed } = self.validity.get()
+            && opened >= confirmed
+        {
+            caller.identity = None;
+        }
+        caller
+    }
+
+    /// The caller of a new connection or UDP flow.
+    pub(crate) fn new_caller(&self, source: IpAddr) -> CallerInfo {
+        let mut caller = self.with(|tables| tables.caller(source));
+        if let CallerValidity::Expired { .. } = self.validity.get() {
+            caller.identity = None;
+        }
+        caller
+    }
+
     /// Waits until the local table has an identity for this source address. A pod may call before
     /// the agent has seen it. After a timeout, the flow continues without an identity.
     pub(crate) async fn wait_for_caller(&self, source: IpAddr) {
-        let is_known = || self.with(|tables| tables.caller(source).identity.is_some());
+        // Only a gateway that has just started can expect its agent soon.
+        if let CallerValidity::Expired { confirmed } = self.validity.get()
+            && confirmed.elapsed() >= limits::CALLER_GRACE_MIN
+        {
+            return;
+        }
+        let is_known = || self.new_caller(source).identity.is_some();
         if is_known() || self.unknown_sources.borrow().contains(source, Instant::now()) {
             return;
         }

@@ -35,7 +35,7 @@ pub(crate) async fn serve(
     let Downstream { mut stream, source, service, endpoint, port, tls: terminated } = incoming;
     let tls = terminated.as_deref();
     let tables = shared.tables.current();
-    let caller = tables.caller(source.ip());
+    let caller = shared.tables.new_caller(source.ip());
     let mut flow = FlowInfo::outbound(caller, source.ip(), service.clone(), port, rand::random());
     let is_routed = tls.is_none() && endpoint.is_none();
     let hello = match is_routed && choose::reads_server_name(&tables.snapshot, &service, port) {

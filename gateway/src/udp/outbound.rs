@@ -29,7 +29,7 @@ use crate::shared::WorkerState;
 /// Serves a client's flow until it ends.
 pub(crate) async fn serve(shared: &WorkerState, mut client: UdpClient, grant: Option<&dyn Grant>) {
     let source = client.source;
-    let caller = shared.tables.with(|it| it.caller(source));
+    let caller = shared.tables.new_caller(source);
     let service = client.service.clone();
     let endpoint = client.listener.endpoint.clone();
     let port = client.port;

@@ -59,9 +59,9 @@ impl CertificateFiles {
     }
 }
 
-/// When a certificate of any issuer expires; `None` if it cannot be decoded.
-pub fn expiry(certificate: &CertificateDer<'_>) -> Option<Timestamp> {
-    x509::decode(certificate, drop).ok().map(|decoded| x509::validity(&decoded).1)
+/// From when and until when a certificate of any issuer is valid; `None` if it cannot be decoded.
+pub fn validity(certificate: &CertificateDer<'_>) -> Option<(Timestamp, Timestamp)> {
+    x509::decode(certificate, drop).ok().map(|decoded| x509::validity(&decoded))
 }
 
 impl Identity {

@@ -130,6 +130,7 @@ async fn subscribe(
             connected: &connected,
             backoff: &mut backoff,
             edge_table: None,
+            has_table: false,
         };
         let Err(ended) = session.run(config.channel.clone(), &mut current).await;
         connected.send_replace(false);
@@ -210,6 +211,8 @@ struct TableSession<'a> {
     backoff: &'a mut Backoff,
     /// The table that the next delta applies to.
     edge_table: Option<Arc<EdgeTable>>,
+    /// An agent that cannot read its registry sends heartbeats, but no table.
+    has_table: bool,
 }
 
 impl TableSession<'_> {
@@ -225,6 +228,9 @@ impl TableSession<'_> {
     }
 
     fn handle_heartbeat(&self, heartbeat: Heartbeat) {
+        if self.has_table {
+            self.receiver.confirm_table();
+        }
         self.receiver.apply_routing(heartbeat.routing());
         self.config.link.heartbeat.send_replace(heartbeat);
     }
@@ -332,6 +338,8 @@ impl TableSession<'_> {
         }
         let table = Arc::new(table);
         self.receiver.apply_table(table.clone()).await;
+        self.has_table = true;
+        self.receiver.confirm_table();
         *current = Some(table.clone());
         self.to_persist.local.send_replace(Some(table));
         self.backoff.reset();

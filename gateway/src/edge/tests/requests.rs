@@ -39,6 +39,23 @@ async fn a_client_cannot_forge_or_remove_forwarding_headers() {
 }
 
 #[tokio::test]
+async fn a_request_that_keeps_returning_to_an_edge_is_refused() {
+    local(async {
+        let (world, _server) = echo_in("west").await;
+        let edge = Edge::start(&world, http_table()).await;
+        let mut forwarded = request("/", "");
+        for hop in 0..=limits::EDGE_HOPS_MAX {
+            let mut client = Client { stream: edge.connect().await };
+            client.send(&forwarded).await;
+            let (status, seen) = client.response().await;
+            assert_eq!(status, if hop < limits::EDGE_HOPS_MAX { 200 } else { 500 }, "{seen}");
+            forwarded = seen;
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn only_a_trusted_proxy_may_name_the_client() {
     local(async {
         let (world, _server) = echo_in("east").await;

@@ -60,6 +60,7 @@ pub(crate) async fn serve(
     let address = source.ip();
     let caller = Http2Client {
         address,
+        opened: clock::coarse(),
         service,
         endpoint,
         port,
@@ -258,6 +259,7 @@ impl FloodGuard {
 
 struct Http2Client {
     address: IpAddr,
+    opened: std::time::Instant,
     service: ServiceName,
     endpoint: Option<EndpointName>,
     port: u16,
@@ -329,6 +331,7 @@ async fn serve_request(
     let Http2Client { address, ref service, port, .. } = *caller;
     let downstream = ClientInfo {
         address,
+        opened: caller.opened,
         service,
         endpoint: caller.endpoint.as_ref(),
         port,

@@ -43,7 +43,7 @@ fn send(mirror: &MirrorEntry, head: &RequestHead, request: &Request<'_>, ended: 
     }
     let snapshot = choose::mirror_snapshot(&tables.snapshot, &mirror.service);
     let tables = Rc::new(Tables { snapshot, ..Tables::clone(tables) });
-    let ClientInfo { address, is_http2, .. } = downstream;
+    let ClientInfo { address, opened, is_http2, .. } = downstream;
     let service = mirror.service.clone();
     let port = mirror.port.unwrap_or(downstream.port);
     let mut body = BufferedBody(Vec::from(body).into_iter());
@@ -53,11 +53,11 @@ fn send(mirror: &MirrorEntry, head: &RequestHead, request: &Request<'_>, ended: 
     http.shared.flows.spawn(async move {
         let (ref http, _counted) = active;
         // The copy is attributed to the mirror, not to the original service.
-        let caller = tables.caller(address);
+        let caller = http.shared.tables.unless_expired(tables.caller(address), opened);
         let mut flow = FlowInfo::outbound(caller, address, service.clone(), port, rand::random());
         let service = &service;
         let downstream =
-            ClientInfo { endpoint: None, address, service, port, is_http2, listener: None };
+            ClientInfo { endpoint: None, address, opened, service, port, is_http2, listener: None };
         let versions = OnceCell::new();
         let mut copy = Request::new(http, &tables, downstream, &head, &versions);
         copy.is_copy = true;

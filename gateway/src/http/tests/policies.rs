@@ -166,3 +166,26 @@ async fn the_original_services_rate_limit_applies_while_its_fallback_serves() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn only_a_connection_from_before_the_agent_left_keeps_an_expired_identity() {
+    local(async {
+        let server = Server::start(|_| ok("served")).await;
+        let mut world = World::with(&[("west", &server)]).await;
+        world.allow("spiffe://east.rialto/ns/books/sa/productpage");
+        world.apply();
+        let status = async |client: &mut Client| {
+            client.send(GET).await;
+            client.response().await.0
+        };
+        let mut earlier = Client::of(&world).await;
+        assert_eq!(status(&mut earlier).await, 200);
+        let confirmed = rialto_gateway_io::clock::precise();
+        let mut later = Client::of(&world).await;
+        assert_eq!(status(&mut later).await, 200);
+        let expired = crate::shared::CallerValidity::Expired { confirmed };
+        world.gateways["east"].worker.shared.tables.set_caller_validity(expired);
+        assert_eq!((status(&mut earlier).await, status(&mut later).await), (200, 403));
+    })
+    .await;
+}

@@ -1,6 +1,7 @@
 //! Open connections that a new snapshot forbids.
 
 use super::*;
+use crate::shared::CallerValidity;
 
 pub(crate) async fn echoes(client: &mut TcpStream) -> std::io::Result<u8> {
     client.write_all(b"1").await?;
@@ -59,6 +60,55 @@ async fn a_policy_in_audit_mode_resets_nothing_and_counts_each_new_connection_on
                 let count = gateway.metrics.audit_denials.get_or_create(&labels).get();
                 assert_eq!(count, u64::from(*name == cluster), "at {name}, served by {cluster}");
             }
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn expired_identities_stop_only_unconfirmed_connections_that_a_policy_restricts() {
+    local(async {
+        for (cluster, is_open) in [("east", false), ("west", false), ("west", true)] {
+            let mut world = World::new(&["east", "west"]);
+            let echo = Origin::echo().await;
+            world.serve(cluster, &echo);
+            if !is_open {
+                world.allow("spiffe://east.rialto/ns/books/sa/productpage");
+            }
+            world.start().await;
+            let tables = &world.gateways["east"].worker.shared.tables;
+            tables.set_caller_validity(CallerValidity::Current);
+            let mut earlier = world.connect("east").await;
+            echoes(&mut earlier).await.expect("served");
+            let confirmed = rialto_gateway_io::clock::precise();
+            let mut later = world.connect("east").await;
+            echoes(&mut later).await.expect("served during the grace");
+
+            tables.set_caller_validity(CallerValidity::Expired { confirmed });
+            echoes(&mut earlier).await.expect("its caller was confirmed");
+            assert_eq!(echoes(&mut later).await.is_ok(), is_open);
+            assert_eq!(echoes(&mut world.connect("east").await).await.is_ok(), is_open);
+            tables.set_caller_validity(CallerValidity::Current);
+            echoes(&mut world.connect("east").await).await.expect("the agent is back");
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn an_endpoint_that_leads_back_to_its_gateway_is_dialled_only_during_an_upgrade() {
+    local(async {
+        for (cluster, is_upgrading) in [("east", false), ("west", false), ("west", true)] {
+            let mut world = World::new(&["east", "west"]);
+            let echo = Origin::echo().await;
+            world.serve(cluster, &echo);
+            world.start().await;
+            let target = (rialto_types::resource::service::Transport::Tcp, echo.address);
+            for worker in &world.gateways[cluster].workers {
+                worker.shared.loops.targets.replace([(service(), [target].into())].into());
+                worker.shared.loops.only_warns.set(is_upgrading);
+            }
+            assert_eq!(echoes(&mut world.connect("east").await).await.is_ok(), is_upgrading);
         }
     })
     .await;
