@@ -13,6 +13,9 @@ pub(crate) const ALIAS_EVENTS_MAX: usize = 100_000;
 /// Bytes of one line of an audit log: a revert of 50,000 objects. It limits the memory for a file
 /// that is no log.
 pub(crate) const AUDIT_LINE_BYTES_MAX: u64 = 16 * 1024 * 1024;
+/// How long the cluster's DNS must keep answering before `install dns` ends. Its replicas reload
+/// one by one and cache a failure for 5 s, and the agent must report the change to `rialto check`.
+pub(crate) const INSTALL_DNS_STEADY_TIME: Duration = Duration::from_secs(6);
 /// The poll interval of `install` and `uninstall`.
 pub(crate) const INSTALL_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The timeout for Kubernetes' garbage collection, which normally takes seconds.

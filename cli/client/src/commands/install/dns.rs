@@ -155,7 +155,7 @@ async fn inspect(cluster: &KubeCluster) -> Result<DnsSetup, CliError> {
     Ok(found)
 }
 
-/// Queries the cluster's DNS from the agent's pod until it answers.
+/// Queries the cluster's DNS from the agent's pod until it answers steadily.
 async fn wait_for_dns(
     cluster: &KubeCluster,
     within: Duration,
@@ -170,19 +170,25 @@ async fn wait_for_dns(
     let longest = print::format_age(within);
     print::note(&format!("Waiting up to {longest} until a pod gets an answer. {when}."));
     let began = Instant::now();
+    let mut answers_since = None;
     loop {
-        let last_error = match cluster.run_in_agent(&["/usr/bin/rialto", "probe-names"]).await {
+        match cluster.run_in_agent(&["/usr/bin/rialto", "probe-names"]).await {
             Ok(()) => {
-                let age = print::format_age(began.elapsed());
-                print::note(&format!("A pod got a response from the cluster's DNS after {age}."));
-                return Ok(Exit::Done);
+                let since = *answers_since.get_or_insert_with(Instant::now);
+                if since.elapsed() >= limits::INSTALL_DNS_STEADY_TIME || began.elapsed() >= within {
+                    let age = print::format_age(since - began);
+                    let text = format!("A pod got a response from the cluster's DNS after {age}.");
+                    print::note(&text);
+                    return Ok(Exit::Done);
+                }
             }
-            Err(failure) => failure.text,
-        };
-        if began.elapsed() >= within {
-            let hint = format!("{when}; look at its log; `rialto uninstall dns` undoes the change");
-            let text = format!("no pod got a response in {longest}: {last_error}");
-            return Err(CliError::new(Exit::TimedOut, text).with_hint(hint));
+            Err(failure) if began.elapsed() >= within => {
+                let hint =
+                    format!("{when}; look at its log; `rialto uninstall dns` undoes the change");
+                let text = format!("no pod got a response in {longest}: {}", failure.text);
+                return Err(CliError::new(Exit::TimedOut, text).with_hint(hint));
+            }
+            Err(_) => answers_since = None,
         }
         tokio::time::sleep(limits::INSTALL_POLL_INTERVAL).await;
     }
