@@ -39,6 +39,7 @@ use crate::aggregate::Aggregator;
 use crate::check;
 use crate::config::{Config, RegistrySource};
 use crate::discovery::provider::FleetProvider;
+use crate::discovery::store::StateFile;
 use crate::documents::{EventLoop, Inputs, Outputs};
 use crate::edge::files::EdgeFiles;
 use crate::edge::{self, ConnectedEdges, EdgeTables};
@@ -250,9 +251,11 @@ fn start_edges(
     if let Some(kube) = joined.in_cluster {
         let agent = (&joined.cluster, &joined.identity);
         kube.start_edge(tasks, config, agent, report, (table_sender, finding_sender));
-    } else if let Some(config) = config.edge.clone() {
-        let files = EdgeFiles { config, report, tables: table_sender, findings: finding_sender };
-        spawn(tasks, "the reader of Gateways", files.run());
+    } else if let Some(edge) = config.edge.clone() {
+        let ages = StateFile::new(&config.data_folder, "route-ages");
+        let files =
+            EdgeFiles { config: edge, report, tables: table_sender, findings: finding_sender };
+        spawn(tasks, "the reader of Gateways", files.run(ages));
     }
     let (connected, streams) = watch::channel(ConnectedEdges::new());
     let (sender, findings) = watch::channel(Vec::new());

@@ -119,6 +119,10 @@ pub(crate) const NAMES_MAX: usize = 10_000;
 pub(crate) const LOOKUPS_CONCURRENT_MAX: usize = 128;
 /// How long Consul may hold a blocking query: less than the idle timeout of common proxies.
 pub(crate) const CONSUL_WAIT: Duration = Duration::from_secs(50);
+/// How often a Consul server that holds a blocking query is asked whether it has a leader.
+pub(crate) const CONSUL_LEADER_INTERVAL: Duration = Duration::from_secs(5);
+/// How long stored names wait for the stored snapshot, which says which addresses are virtual.
+pub(crate) const NAMES_SNAPSHOT_WAIT: Duration = Duration::from_secs(2);
 /// The least time between the starts of two queries, so that a busy catalog is read in batches.
 pub(crate) const CONSUL_QUERY_INTERVAL_MIN: Duration = Duration::from_millis(200);
 /// Consul's limits for a service's metadata: pairs, and bytes of a key and of a value.
@@ -189,8 +193,18 @@ pub(crate) const ZOOKEEPER_NODES_MAX: usize = 250_000;
 pub(crate) const EDGE_FILES_MAX: usize = 4_096;
 /// The nesting of such a file. A backend's header filter is at depth 12.
 pub(crate) const EDGE_FILE_DEPTH_MAX: usize = 32;
-/// Findings about Gateways and routes, so that one wrong Gateway does not list all its routes.
+/// Findings about one namespace's Gateways and routes, so that they hide no other team's.
 pub(crate) const EDGE_FINDINGS_MAX: usize = 16;
+/// The same for all namespaces, which keeps the agent's diagnostics within one message.
+pub(crate) const EDGE_FINDINGS_TOTAL_MAX: usize = 128;
+/// How long a route that is in no file keeps its age: editors and deployments replace files.
+pub(crate) const EDGE_ROUTE_ABSENCE_MAX: Duration = Duration::from_secs(60);
+/// A write is reported once it has been refused for this long. A freed cluster IP takes 2 s.
+pub(crate) const REFUSED_WRITE_DELAY: Duration = Duration::from_secs(3);
+/// A refused write that is not retried within this time, longer than a resync, is no longer wanted.
+pub(crate) const REFUSED_WRITE_TTL: Duration = Duration::from_secs(35);
+/// Refused objects that the agent remembers, at under 1 KiB each.
+pub(crate) const REFUSED_WRITES_MAX: usize = 4_096;
 /// How long an edge's stopping pod keeps listening by default. A cloud load balancer stops using a
 /// node after two or three failed checks, which are 5 to 10 s apart.
 pub(crate) const EDGE_HANDOVER_TIME: Duration = Duration::from_secs(20);
@@ -275,7 +289,7 @@ pub(crate) const KUBERNETES_UPDATES_MAX: usize = 1_024;
 pub(crate) const KUBERNETES_LEASE: Duration = Duration::from_secs(15);
 pub(crate) const KUBERNETES_LEASE_RENEW: Duration = Duration::from_secs(4);
 /// Findings per component. An edge has up to four each about ports, certificates and routes.
-pub(crate) const COMPONENT_FINDINGS_MAX: usize = 20;
+pub(crate) const COMPONENT_FINDINGS_MAX: usize = 24;
 /// The poll interval of pod metrics; kubelets measure every 15 s.
 pub(crate) const USAGE_POLL: Duration = Duration::from_secs(10);
 /// Services whose pod metrics are polled, at three requests each.

@@ -14,8 +14,10 @@ use hickory_resolver::net::runtime::TokioRuntimeProvider;
 use hickory_resolver::net::{DnsError, NetError};
 use hickory_resolver::proto::rr::{Name, RData, Record, RecordType};
 use resolv_conf::ScopedIp;
+use rialto_types::snapshot::Snapshot;
 
 use crate::limits;
+use crate::provider::address::is_in_default_virtual_range;
 
 // Response codes (RFC 1035, 4.1.1).
 const SERVFAIL: u8 = 2;
@@ -63,6 +65,14 @@ pub enum ResolveError {
     Exchange(SocketAddr, String),
 }
 
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum EndpointError {
+    #[error(transparent)]
+    Resolve(#[from] ResolveError),
+    #[error("it leads to a virtual IP, and the DNS proxy's upstreams gave no other address")]
+    Virtual,
+}
+
 impl ResolveError {
     /// When to resolve again.
     pub fn retry_after(&self) -> Duration {
@@ -80,17 +90,56 @@ impl Resolver {
     /// Returns at least one address, IPv4 first. The caller must pass each through
     /// [`crate::provider::address::check`].
     pub async fn lookup_host(&self, name: &str) -> Result<Resolved<IpAddr>, ResolveError> {
+        Ok(self.lookup_addresses(name).await?.0)
+    }
+
+    /// Like [`Self::lookup_host`], but for a name that a ServiceAlias has taken, it returns the
+    /// addresses that the name has outside the federation (decision 0131).
+    pub(crate) async fn lookup_endpoint(
+        &self,
+        name: &str,
+        snapshot: &Snapshot,
+    ) -> Result<Resolved<IpAddr>, EndpointError> {
+        let is_virtual = |found: &Resolved<IpAddr>| {
+            let mut virtual_ips = snapshot.services.values().flat_map(|it| &it.virtual_ips);
+            found.records.iter().any(|ip| is_in_default_virtual_range(*ip))
+                || virtual_ips.any(|ip| found.records.binary_search(ip).is_ok())
+        };
+        let found = self.lookup_addresses(name).await;
+        let owner = found.as_ref().map_or(name, |(_, owner)| owner).trim_end_matches('.');
+        let is_taken = found.as_ref().is_ok_and(|(found, _)| is_virtual(found));
+        // The alias of a headless service repeats the endpoints that it has so far, or has none.
+        let aliased = snapshot.hosts.get(owner).and_then(|it| snapshot.services.get(&it.service));
+        if is_taken || aliased.is_some_and(|service| service.headless.is_some()) {
+            match self.lookup_host(&format!("{owner}.upstream.clusterset.local.")).await {
+                Ok(real) if !is_virtual(&real) => return Ok(real),
+                _ if is_taken => return Err(EndpointError::Virtual),
+                _ => {}
+            }
+        }
+        Ok(found?.0)
+    }
+
+    /// Also returns the name that has the addresses, after search domains and CNAME records.
+    async fn lookup_addresses(
+        &self,
+        name: &str,
+    ) -> Result<(Resolved<IpAddr>, String), ResolveError> {
         if let Ok(address) = name.parse::<IpAddr>() {
-            return Ok(Resolved::new(vec![address.to_canonical()], limits::RESOLVE_TTL_MAX));
+            let literal = Resolved::new(vec![address.to_canonical()], limits::RESOLVE_TTL_MAX);
+            return Ok((literal, name.into()));
         }
         let hosts = tokio::fs::read(&self.hosts_file).await.unwrap_or_default();
         let listed = find_in_hosts(&String::from_utf8_lossy(&hosts), name);
         if !listed.is_empty() {
-            return Ok(Resolved::new(listed, limits::RESOLVE_RETRY));
+            return Ok((Resolved::new(listed, limits::RESOLVE_RETRY), name.into()));
         }
         let found = self.search(name, &[RecordType::A, RecordType::AAAA]).await?;
         let addresses = found.iter().filter_map(|record| record.data.ip_addr());
-        Ok(Resolved::new(addresses.map(|it| it.to_canonical()).collect(), lowest_ttl(&found)))
+        let addresses = addresses.map(|it| it.to_canonical()).collect();
+        let owner = found.iter().find(|record| record.data.ip_addr().is_some());
+        let owner = owner.map_or_else(|| name.into(), |it| it.name.to_lowercase().to_ascii());
+        Ok((Resolved::new(addresses, lowest_ttl(&found)), owner))
     }
 
     /// Returns the records of the lowest priority. There are none if the target is `.`, which says

@@ -29,6 +29,7 @@ use crate::zone::DnsZone;
 mod records;
 mod tcp;
 mod udp;
+mod unaliased;
 
 use records::ZoneRecords;
 
@@ -136,6 +137,9 @@ impl DnsServer {
         let limit = transport.response_limit(&query);
         let defer =
             |query, awaited| QueryAction::Defer(DeferredQuery { query, transport, awaited });
+        if unaliased::inner_query(&query).is_some() {
+            return defer(query, Awaited::Upstream);
+        }
         match answers.get_or_resolve(&self.zone, &self.importer, &query) {
             ZoneLookup::InZone(answer) => {
                 self.metrics.zone_answers.inc();
@@ -211,10 +215,14 @@ impl DnsServer {
     }
 
     async fn forward(&self, query: &DnsQuery, source: IpAddr, limit: usize) -> Vec<u8> {
-        match self.forwarder.resolve(query, source.to_canonical()).await {
+        let inner = unaliased::inner_query(query);
+        match self.forwarder.resolve(inner.as_ref().unwrap_or(query), source.to_canonical()).await {
             Ok(answer) => {
                 self.metrics.count_answer("upstream");
-                query.relay_response(&answer, limit)
+                match inner {
+                    Some(_) => unaliased::response(query, &answer, limit),
+                    None => query.relay_response(&answer, limit),
+                }
             }
             Err(failure) => {
                 self.metrics.count_refused(failure.reason());

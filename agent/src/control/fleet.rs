@@ -1,5 +1,6 @@
 //! The extra tasks of a VM fleet's agent: its sources, its publishers and self-registration.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use anyhow::Context;
@@ -22,6 +23,7 @@ use crate::discovery::store::StateFile;
 use crate::kubernetes::import::SnapshotForwarder;
 use crate::limits;
 use crate::metrics::Metrics;
+use crate::provider::Lookup;
 use crate::provider::static_file::StaticFile;
 use crate::resolver::Resolver;
 
@@ -37,7 +39,8 @@ pub(super) fn start(
     let state = watch::Sender::new(DiscoveryState::default());
     let file = |name: &str| StateFile::new(&config.data_folder, name);
     let metrics = || metrics.discovery.clone();
-    let mut snapshot = None;
+    let (lookups, wanted) = watch::channel(BTreeSet::new());
+    let snapshot = follow(tasks, config, joined, wanted.clone());
     for source in &config.discovery.sources {
         let owner = source.publish.as_ref().and_then(|publish| publish.owner.as_ref());
         let owner = owner.map_or(joined.cluster.as_str(), |owner| owner.as_str());
@@ -51,7 +54,7 @@ pub(super) fn start(
                 index: watcher.index(),
                 rules: PublishRules { cluster, namespace, config: publish },
                 registry: adapter.publisher,
-                snapshot: snapshot.get_or_insert_with(|| follow(tasks, config, joined)).clone(),
+                snapshot: snapshot.clone(),
                 local: watcher.local_instances(),
                 state: state.clone(),
                 metrics: metrics(),
@@ -72,24 +75,26 @@ pub(super) fn start(
         spawn(tasks, "the registration listener", serving);
         spawn(tasks, "the expiry of registrations", async move { registrar.expire().await });
     }
-    let (lookups, wanted) = watch::channel(Default::default());
     let resolver = Resolver::new(config.discovery.name_servers.clone());
     let names = NameWatcher::new(resolver, wanted, state.clone(), file("names"), metrics());
-    spawn(tasks, "the resolver of endpoints", names.run());
+    spawn(tasks, "the resolver of endpoints", names.run(snapshot));
     Ok(Some(FleetProvider::new(StaticFile::new(path), state, lookups, findings.clone())))
 }
 
-/// Subscribes to the cluster's snapshot.
+/// Subscribes to the cluster's snapshot, once a publisher or an endpoint's name needs it.
 fn follow(
     tasks: &mut JoinSet<&'static str>,
     config: &Config,
     joined: &Joined<'_>,
+    mut names: watch::Receiver<BTreeSet<Lookup>>,
 ) -> watch::Receiver<Option<Arc<Snapshot>>> {
     let (snapshot, updates) = watch::channel(None);
     let (bridges, dir) = (joined.bridges.clone(), config.data_folder.join("snapshot"));
     let subscription = subscribe::Config { bridges, dir, agent: Default::default() };
     let forwarder = Arc::new(SnapshotForwarder { snapshot });
+    let publishes = config.discovery.sources.iter().any(|source| source.publish.is_some());
     spawn(tasks, "the snapshot's subscription", async move {
+        let _ = names.wait_for(|names| publishes || !names.is_empty()).await;
         subscribe::watch_snapshot(subscription, forwarder, watch::Sender::default()).await;
     });
     updates

@@ -6,7 +6,8 @@ use std::path::PathBuf;
 
 use anyhow::Context;
 use async_trait::async_trait;
-use http::Method;
+use bytes::Bytes;
+use http::{Method, Response};
 use rialto_wire::web::BaseUrl;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -41,7 +42,8 @@ impl ConsulConfig {
             return Err(SettingError::Empty { field: "consul.urls", fix });
         }
         let credentials = self.token_file.clone().map_or(Credentials::None, Credentials::Bearer);
-        let client = RegistryClient::new(self.urls.clone(), self.ca_file.clone(), credentials);
+        let client = RegistryClient::new(self.urls.clone(), self.ca_file.clone(), credentials)
+            .with_check(check_leader);
         let datacenter = self.datacenter.clone().unwrap_or_default();
         let reader =
             ConsulReader { client: client.clone(), datacenter: datacenter.clone(), last: None };
@@ -60,18 +62,47 @@ struct ConsulReader {
     last: Option<(u64, Instant)>,
 }
 
+/// A server that is cut off from the others still responds with the catalog as it last saw it.
+fn check_leader(response: &Response<Bytes>) -> anyhow::Result<()> {
+    let header = response.headers().get("x-consul-knownleader");
+    let is_stale = response.status().is_success() && header.is_some_and(|it| it == "false");
+    anyhow::ensure!(!is_stale, "Consul has no leader, so its catalog may be outdated");
+    Ok(())
+}
+
+impl ConsulReader {
+    /// A server keeps holding a blocking query after it has lost its leader.
+    async fn wait_for_leader_loss(&self) {
+        let target = format!("/v1/status/leader?dc={}", escape(&self.datacenter));
+        loop {
+            tokio::time::sleep(limits::CONSUL_LEADER_INTERVAL).await;
+            let response = self.client.send(Method::GET, &target, None).await;
+            if response.is_ok_and(|it| it.body().trim_ascii() == b"\"\"") {
+                return;
+            }
+        }
+    }
+
+    async fn wait_for_change(&self, target: &str, index: u64) -> anyhow::Result<Response<Bytes>> {
+        let blocking = format!("{target}&index={index}&wait={}s", limits::CONSUL_WAIT.as_secs());
+        tokio::select! {
+            response = self.client.long_poll(&blocking, limits::CONSUL_WAIT) => response,
+            () = self.wait_for_leader_loss() => self.client.send(Method::GET, target, None).await,
+        }
+    }
+}
+
 #[async_trait]
 impl RegistryReader for ConsulReader {
     async fn next(&mut self) -> anyhow::Result<Listing> {
         let last = self.last.take();
-        let mut target = format!("/v1/internal/ui/nodes?dc={}", escape(&self.datacenter));
-        if let Some((index, began)) = last {
+        let target = format!("/v1/internal/ui/nodes?dc={}", escape(&self.datacenter));
+        if let Some((_, began)) = last {
             tokio::time::sleep_until(began + limits::CONSUL_QUERY_INTERVAL_MIN).await;
-            target += &format!("&index={index}&wait={}s", limits::CONSUL_WAIT.as_secs());
         }
         let began = Instant::now();
         let response = match last {
-            Some(_) => self.client.long_poll(&target, limits::CONSUL_WAIT).await?,
+            Some((index, _)) => self.wait_for_change(&target, index).await?,
             None => self.client.send(Method::GET, &target, None).await?,
         };
         let (headers, body) = expect_success(response)?.into_parts();

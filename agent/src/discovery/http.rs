@@ -27,6 +27,8 @@ pub enum Credentials {
     Basic(PathBuf),
 }
 
+pub type ResponseCheck = fn(&Response<Bytes>) -> anyhow::Result<()>;
+
 /// Clones share the choice of server.
 #[derive(Debug, Clone)]
 pub struct RegistryClient {
@@ -35,11 +37,17 @@ pub struct RegistryClient {
     credentials: Credentials,
     /// The index of the server that responded last.
     preferred: Arc<AtomicUsize>,
+    /// Rejects a response although its status is good. The next server is then tried.
+    check: ResponseCheck,
 }
 
 impl RegistryClient {
     pub fn new(urls: Vec<BaseUrl>, ca_file: Option<PathBuf>, credentials: Credentials) -> Self {
-        Self { urls, ca_file, credentials, preferred: Arc::default() }
+        Self { urls, ca_file, credentials, preferred: Arc::default(), check: |_| Ok(()) }
+    }
+
+    pub fn with_check(self, check: ResponseCheck) -> Self {
+        Self { check, ..self }
     }
 
     /// Sends a request with an optional JSON body. `target` is an escaped path and query. Returns
@@ -83,7 +91,11 @@ impl RegistryClient {
             let request = request.body(body.clone().unwrap_or_default())?;
             let bytes_max = limits::REGISTRY_RESPONSE_BYTES_MAX;
             let response = web::fetch_up_to(request, self.ca_file.clone(), timeout, bytes_max);
-            outcome = response.await.with_context(|| url.to_string());
+            let checked = async {
+                let response = response.await?;
+                (self.check)(&response).map(|()| response)
+            };
+            outcome = checked.await.with_context(|| url.to_string());
             if outcome.as_ref().is_ok_and(|response| !response.status().is_server_error()) {
                 self.preferred.store(index, Ordering::Relaxed);
                 break;

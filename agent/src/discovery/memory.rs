@@ -19,7 +19,20 @@ pub(super) struct KnownInstances {
     pub(super) instances: Vec<Instance>,
     /// By the service's name in the registry.
     pub(super) services: BTreeMap<String, FirstSeen>,
+    /// By the service's name. It outlives the instances of a service in another namespace.
+    #[serde(default)]
+    pub(super) settled: BTreeMap<String, SettledMarks>,
+    /// Whether a release that kept no `settled` stored this.
+    #[serde(default = "is_from_older_release")]
+    pub(super) is_unsettled: bool,
 }
+
+fn is_from_older_release() -> bool {
+    true
+}
+
+/// The value in use for each of Rialto's metadata keys; empty for the source's default.
+pub(super) type SettledMarks = BTreeMap<String, String>;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct FirstSeen {
@@ -59,6 +72,10 @@ impl SourceMemory {
 
     pub(super) fn known(&self) -> &KnownInstances {
         &self.known
+    }
+
+    pub(super) fn known_mut(&mut self) -> &mut KnownInstances {
+        &mut self.known
     }
 
     pub(super) fn retained_count(&self) -> usize {
@@ -133,8 +150,8 @@ impl SourceMemory {
             let seen = self.known.services.get(&all[0].service).filter(|seen| seen.port > 0);
             (all[0].service.clone(), seen.copied().unwrap_or(FirstSeen { order, port }))
         });
-        let services = services.collect();
-        self.known = KnownInstances { instances, services };
+        self.known.services = services.collect();
+        self.known.instances = instances;
     }
 
     fn loses_most(&self, next: &[Instance]) -> bool {

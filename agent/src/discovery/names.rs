@@ -6,8 +6,10 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use rialto_types::snapshot::Snapshot;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
+use tokio::time::timeout;
 
 use crate::discovery::metrics::DiscoveryMetrics;
 use crate::discovery::state::{DiscoveryState, NameRecords, Names};
@@ -15,9 +17,9 @@ use crate::discovery::store::StateFile;
 use crate::events::sleep_until;
 use crate::limits;
 use crate::provider::Lookup;
-use crate::resolver::{ResolveError, Resolver};
+use crate::resolver::{EndpointError, ResolveError, Resolver};
 
-type LookupResult = Result<(NameRecords, Duration), ResolveError>;
+type LookupResult = Result<(NameRecords, Duration), EndpointError>;
 
 pub(crate) struct NameWatcher {
     resolver: Resolver,
@@ -47,9 +49,13 @@ impl NameWatcher {
     }
 
     /// Runs until the sender of `wanted` is dropped.
-    pub(crate) async fn run(mut self) {
+    pub(crate) async fn run(mut self, mut snapshot: watch::Receiver<Option<Arc<Snapshot>>>) {
+        if !self.names.is_empty() {
+            let _ = timeout(limits::NAMES_SNAPSHOT_WAIT, snapshot.wait_for(Option::is_some)).await;
+        }
         loop {
-            let next = self.start_due(Instant::now());
+            let current = snapshot.borrow().clone().unwrap_or_default();
+            let next = self.start_due(&current, Instant::now());
             let mut is_changed = tokio::select! {
                 changed = self.wanted.changed() => match changed {
                     Ok(()) => self.handle_wanted(),
@@ -72,7 +78,7 @@ impl NameWatcher {
     }
 
     /// Starts the lookups that are due, longest overdue first, and returns when the next one is.
-    fn start_due(&mut self, now: Instant) -> Option<Instant> {
+    fn start_due(&mut self, snapshot: &Arc<Snapshot>, now: Instant) -> Option<Instant> {
         let due = self.due.iter_mut().filter(|(_, due)| due.is_some_and(|at| at <= now));
         let mut due: Vec<_> = due.collect();
         due.sort_by_key(|(_, due)| **due);
@@ -82,7 +88,9 @@ impl NameWatcher {
             *due = None;
             let query = absolute_if_target(lookup, &targets);
             let (resolver, lookup) = (self.resolver.clone(), lookup.clone());
-            self.running.spawn(async move { (lookup, resolve(&resolver, &query).await) });
+            let snapshot = Arc::clone(snapshot);
+            self.running
+                .spawn(async move { (lookup, resolve(&resolver, &query, &snapshot).await) });
         }
         let has_room = self.running.len() < limits::LOOKUPS_CONCURRENT_MAX;
         self.due.values().flatten().min().copied().filter(|_| has_room)
@@ -103,11 +111,12 @@ impl NameWatcher {
     fn handle(&mut self, (lookup, result): (Lookup, LookupResult)) -> bool {
         let Some(due) = self.due.get_mut(&lookup) else { return false };
         let (records, ttl) = result.unwrap_or_else(|error| {
-            let known = self.names.get(&lookup).filter(|_| error != ResolveError::NotFound);
+            let known = self.names.get(&lookup).filter(|_| error != ResolveError::NotFound.into());
             let known = known.cloned().unwrap_or_default();
             let is_kept = !known.addresses.is_empty() || !known.targets.is_empty();
             let note = if is_kept { "; its last records stay in service" } else { "" };
-            (NameRecords { problem: Some(format!("{error}{note}")), ..known }, error.retry_after())
+            let problem = Some(format!("{error}{note}"));
+            (NameRecords { problem, ..known }, limits::RESOLVE_RETRY)
         });
         *due = Some(Instant::now() + ttl);
         self.names.insert(lookup, records.clone()) != Some(records)
@@ -131,10 +140,10 @@ fn absolute_if_target(lookup: &Lookup, targets: &BTreeSet<&str>) -> Lookup {
     }
 }
 
-async fn resolve(resolver: &Resolver, lookup: &Lookup) -> LookupResult {
+async fn resolve(resolver: &Resolver, lookup: &Lookup, snapshot: &Snapshot) -> LookupResult {
     Ok(match lookup {
         Lookup::Host(name) => {
-            let found = resolver.lookup_host(name).await?;
+            let found = resolver.lookup_endpoint(name, snapshot).await?;
             (NameRecords { addresses: found.records, ..NameRecords::default() }, found.ttl)
         }
         Lookup::Srv(name) => {

@@ -44,16 +44,16 @@ impl SourceWatcher {
         file: StateFile,
         metrics: DiscoveryMetrics,
     ) -> Self {
-        let stored: Option<KnownInstances> = file.load();
+        let mut stored: Option<KnownInstances> = file.load();
+        let saved = stored.clone().map(Arc::new);
         let index = state.borrow().sources.len();
         state.send_modify(|state| {
             state.sources.push(Default::default());
             state.sources[index].services =
-                stored.as_ref().map(|known| Arc::new(translate(&config, known).0));
+                stored.as_mut().map(|known| Arc::new(translate(&config, known).0));
         });
-        let memory = SourceMemory::new(stored.clone().unwrap_or_default(), config.restart_grace);
+        let memory = SourceMemory::new(stored.unwrap_or_default(), config.restart_grace);
         let (local, error, skipped) = Default::default();
-        let saved = stored.map(Arc::new);
         Self { config, index, state, local, file, metrics, memory, saved, error, skipped }
     }
 
@@ -124,8 +124,8 @@ impl SourceWatcher {
     }
 
     async fn announce(&mut self) {
+        let (services, mut problems) = translate(&self.config, self.memory.known_mut());
         let known = self.memory.known();
-        let (services, mut problems) = translate(&self.config, known);
         problems.extend_from_slice(&self.skipped);
         let source = &self.config.name;
         self.metrics.readable.set(source, self.error.is_none().into());

@@ -10,7 +10,7 @@ use serde::de::value::{Error, StrDeserializer};
 
 use crate::discovery::adapter::{EXPORT_KEY, Instance, NAMESPACE_KEY, PORT_KEY, PROTOCOL_KEY};
 use crate::discovery::config::{ExportMode, ServiceOverride, SourceCheck, SourceConfig};
-use crate::discovery::memory::KnownInstances;
+use crate::discovery::memory::{KnownInstances, SettledMarks};
 use crate::discovery::state::{SourceEndpoint, SourceService, check_interval};
 use crate::limits;
 
@@ -22,9 +22,10 @@ pub(super) fn to_label(name: &str) -> String {
 }
 
 /// Returns the services in the order of their right to a name, and what was left out or ignored.
+/// Updates `known.settled`.
 pub(super) fn translate(
     config: &SourceConfig,
-    known: &KnownInstances,
+    known: &mut KnownInstances,
 ) -> (Vec<SourceService>, Vec<String>) {
     let (mut services, mut problems) = (Vec::new(), Vec::new());
     let default = ServiceOverride::default();
@@ -35,15 +36,32 @@ pub(super) fn translate(
         let in_any_case = || config.services.iter().find(|it| it.0.eq_ignore_ascii_case(original));
         let settings = config.services.get(original).or_else(|| Some(in_any_case()?.1));
         let settings = settings.unwrap_or(&default);
-        let mut translator = Translator { config, settings, instances, problems: Vec::new() };
+        let settled = known.settled.entry(original.clone()).or_default();
+        let instances = instances.iter().collect();
+        let mut translator =
+            Translator { config, settings, instances, settled, problems: Vec::new() };
+        if known.is_unsettled {
+            translator.settle_by_majority();
+        }
         let service = translator.service(seen.port, known.instances.len());
         services.extend(service.map(|service| ((settings.name.is_none(), seen.order), service)));
         problems.extend(translator.problems.iter().map(|it| format!("{}: {it}", quote(original))));
     }
+    known.is_unsettled = false;
+    forget_absent(known);
     services.sort_by_key(|(rank, _)| *rank);
     let mut services = services.into_iter().map(|(_, service)| service).collect();
     limit_metadata(&mut services, &mut problems);
     (services, problems)
+}
+
+/// An only instance that returns without its metadata must find its service's namespace.
+fn forget_absent(known: &mut KnownInstances) {
+    let mut room = 0..limits::SERVICES_PER_CLUSTER_MAX;
+    known.settled.retain(|name, marks| {
+        let is_elsewhere = marks.get(NAMESPACE_KEY).is_some_and(|it| !it.is_empty());
+        known.services.contains_key(name) || (is_elsewhere && room.next().is_some())
+    });
 }
 
 /// The keys of the source's `services` that name nothing in the registry.
@@ -81,19 +99,28 @@ pub(super) fn quote(text: &str) -> String {
     format!("`{}`", start.escape_debug())
 }
 
+const NAMESPACES: &str = "the source's `namespace` or one of its `otherNamespaces`";
+
+fn allowed_namespace(config: &SourceConfig, text: &str) -> Option<Namespace> {
+    let namespace = text.trim().parse().ok();
+    namespace.filter(|it| *it == config.namespace || config.other_namespaces.contains(it))
+}
+
 struct Translator<'a> {
     config: &'a SourceConfig,
     settings: &'a ServiceOverride,
     /// At least one, all of one service.
-    instances: &'a [Instance],
+    instances: Vec<&'a Instance>,
+    settled: &'a mut SettledMarks,
     problems: Vec<String>,
 }
 
 impl Translator<'_> {
     fn service(&mut self, first_port: u16, source_size: usize) -> Option<SourceService> {
-        let Self { config, settings, instances, .. } = *self;
+        let Self { config, settings, .. } = *self;
         let name = self.name()?;
-        let (usable, portless): (Vec<_>, Vec<_>) = instances.iter().partition(|it| it.port > 0);
+        let (usable, portless): (Vec<_>, Vec<_>) =
+            self.instances.iter().copied().partition(|it| it.port > 0);
         let portless = portless.iter().map(|it| format!("{} has no port", quote(&it.host)));
         self.problems.extend(portless);
         if usable.is_empty() {
@@ -146,7 +173,7 @@ impl Translator<'_> {
 
     /// A gateway may choose any instance, so each must offer what the service is published with.
     fn compare_instances(&mut self) {
-        let mut up = self.instances.iter().filter(|instance| !instance.is_down);
+        let mut up = self.instances.iter().copied().filter(|instance| !instance.is_down);
         let Some(first) = up.next() else { return };
         let differs =
             |it: &&Instance| !it.exported_metadata.keys().eq(first.exported_metadata.keys());
@@ -161,8 +188,8 @@ impl Translator<'_> {
     }
 
     fn name(&mut self) -> Option<ServiceName> {
-        let Self { config, settings, instances, .. } = *self;
-        let original = &instances[0].service;
+        let (settings, first) = (self.settings, self.instances[0]);
+        let original = &first.service;
         if original.len() > limits::REGISTRY_NAME_BYTES_MAX {
             let limit = limits::REGISTRY_NAME_BYTES_MAX;
             self.problems.push(format!("its name is longer than {limit} bytes"));
@@ -174,23 +201,80 @@ impl Translator<'_> {
             self.problems.push(text.into());
             return None;
         };
-        if let Some(namespace) = &settings.namespace {
-            return Some(ServiceName::new(namespace.clone(), name));
+        if settings.namespace.is_some() {
+            self.settled.remove(NAMESPACE_KEY);
         }
-        let is_allowed =
-            |it: &Namespace| *it == config.namespace || config.other_namespaces.contains(it);
-        let expected = "the source's `namespace` or one of its `otherNamespaces`";
-        let stated =
-            self.stated(NAMESPACE_KEY, expected, |text| text.parse().ok().filter(is_allowed));
-        // The source's namespace has other policies than the one that all instances ask for.
-        if stated.is_none() && instances.iter().all(|it| it.mark(NAMESPACE_KEY).is_some()) {
-            return None;
+        Some(ServiceName::new(settings.namespace.clone().or_else(|| self.namespace())?, name))
+    }
+
+    /// The namespace selects the policies, so it changes only when every instance names the new
+    /// one. Leaves out the instances that name another.
+    fn namespace(&mut self) -> Option<Namespace> {
+        let config = self.config;
+        let own = |it: &Instance| Some(allowed_namespace(config, it.mark(NAMESPACE_KEY)?));
+        let first = own(self.instances[0]).flatten();
+        let unanimous = first.filter(|first| {
+            self.instances.iter().all(|it| own(it).flatten().as_ref() == Some(first))
+        });
+        let chosen = unanimous.or_else(|| match self.settled.get(NAMESPACE_KEY) {
+            Some(text) if text.is_empty() => Some(config.namespace.clone()),
+            Some(text) => allowed_namespace(config, text),
+            None => self.first_namespace(),
+        });
+        let mut problems = BTreeSet::new();
+        for instance in &self.instances {
+            let text = || quote(instance.mark(NAMESPACE_KEY).map_or("", |it| it.trim()));
+            problems.insert(match (own(instance), &chosen) {
+                (Some(None), _) => {
+                    format!("`{NAMESPACE_KEY}` is {}, expected {NAMESPACES}", text())
+                }
+                (_, None) => {
+                    format!("it is left out until all instances have one `{NAMESPACE_KEY}`")
+                }
+                (Some(Some(own)), Some(chosen)) if own != *chosen => format!(
+                    "it stays in `{chosen}`, without the instances whose `{NAMESPACE_KEY}` is \
+                     `{own}`, until all have that"
+                ),
+                (None, Some(chosen)) if *chosen != config.namespace => {
+                    format!("it stays in `{chosen}`, but an instance has no `{NAMESPACE_KEY}`")
+                }
+                (_, Some(_)) => continue,
+            });
         }
-        Some(ServiceName::new(stated.unwrap_or_else(|| config.namespace.clone()), name))
+        self.problems.extend(problems);
+        self.instances.retain(|it| own(it).is_none_or(|own| own == chosen));
+        let chosen = chosen?;
+        let text = if chosen == config.namespace { "" } else { chosen.as_str() };
+        self.settled.insert(NAMESPACE_KEY.into(), text.into());
+        Some(chosen)
+    }
+
+    /// The namespace of a new service, if the instances that export it agree, or else all do.
+    fn first_namespace(&self) -> Option<Namespace> {
+        let Self { config, settings, instances, .. } = self;
+        let exports = |it: &Instance| {
+            it.mark(EXPORT_KEY).is_some_and(|text| text.trim().eq_ignore_ascii_case("true"))
+        };
+        let is_marked = config.export == ExportMode::Marked
+            && settings.export.is_none()
+            && instances.iter().any(|it| exports(it));
+        let deciding = instances.iter().filter(|it| !is_marked || exports(it));
+        let mut named = deciding.filter_map(|it| match it.mark(NAMESPACE_KEY) {
+            Some(text) => allowed_namespace(config, text),
+            None => Some(config.namespace.clone()),
+        });
+        let first = named.next()?;
+        named.all(|other| other == first).then_some(first)
+    }
+
+    /// Takes over the namespace that earlier releases chose, so that an upgrade moves no service.
+    fn settle_by_majority(&mut self) {
+        let config = self.config;
+        self.stated(NAMESPACE_KEY, NAMESPACES, |text| allowed_namespace(config, text));
     }
 
     /// The valid value that most instances have for a metadata key. Those without the key count for
-    /// the default, so that one new instance cannot change the service for all.
+    /// the default. A tie keeps the value in use, so one new instance cannot change the service.
     fn stated<T>(
         &mut self,
         key: &str,
@@ -208,14 +292,17 @@ impl Translator<'_> {
             self.problems.extend((!is_valid).then(problem));
             is_valid
         });
-        let (chosen, count) = counts.iter().rev().max_by_key(|(_, count)| **count)?;
-        if *count <= without {
+        let in_use = self.settled.insert(key.into(), String::new()).unwrap_or_default();
+        let (chosen, count) =
+            counts.iter().rev().max_by_key(|(text, count)| (**count, **text == in_use))?;
+        if *count < without || (*count == without && *chosen != in_use) {
             self.problems.push(format!("most instances have no `{key}`, so it is ignored"));
             return None;
         }
         if counts.len() > 1 {
             self.problems.push(format!("instances differ in `{key}`; {} is used", quote(chosen)));
         }
+        self.settled.insert(key.into(), (*chosen).into());
         parse(chosen)
     }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use rialto_types::finding::{Finding, FindingLevel};
+use rialto_types::finding::{Finding, FindingLevel, FindingOwner};
 use rialto_types::id::{InstanceId, ServiceName};
 
 use crate::aggregate::CheckTarget;
@@ -33,6 +33,7 @@ pub(super) fn collect(
         services.iter().take(limits::FAILING_SERVICES_SHOWN_MAX).map(|(service, why)| {
             let about = format!("service {service}");
             Finding::new(&about, FindingLevel::Warning, summarize(why))
+                .with_owner(FindingOwner::Service((*service).clone()))
         });
     findings.extend(warnings);
     findings

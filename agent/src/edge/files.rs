@@ -10,20 +10,25 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use rialto_routing::edge::{self, EdgeCompilation, EdgeInputs};
+use rialto_types::edge::RouteKey;
 use rialto_types::error::Chain;
-use rialto_types::finding::{Finding, FindingLevel};
+use rialto_types::finding::{Finding, FindingLevel, FindingOwner};
 use rialto_types::report::ClusterReport;
+use rialto_wire::identity;
 use tokio::sync::watch;
 
 use super::findings::{publish_findings, status_findings};
 use super::{EdgeTables, certificate_files, local_services, publish_tables};
 use crate::aggregate::VersionedReport;
 use crate::config::EdgeFilesConfig;
+use crate::discovery::store::StateFile;
 use crate::limits;
 use crate::provider::static_file::FileWatch;
 
+mod ages;
 mod document;
 
+use ages::RouteAges;
 use document::{FileObject, FileObjects};
 
 #[derive(Debug)]
@@ -37,8 +42,9 @@ pub(crate) struct EdgeFiles {
 
 impl EdgeFiles {
     /// Runs until the report's sender is dropped.
-    pub(crate) async fn run(mut self) {
-        let mut directory = Directory::default();
+    pub(crate) async fn run(mut self, ages_file: StateFile) {
+        let mut saved: RouteAges = ages_file.load().unwrap_or_default();
+        let mut directory = Directory { ages: saved.clone(), ..Directory::default() };
         loop {
             let path = self.config.objects.clone();
             let polling = tokio::task::spawn_blocking(move || {
@@ -49,13 +55,16 @@ impl EdgeFiles {
             directory = polled;
             let Ok(has_new_report) = self.report.has_changed() else { return };
             if is_changed || has_new_report {
-                self.publish(&directory);
+                self.publish(&mut directory);
+                if directory.ages != saved && ages_file.save(directory.ages.clone()).await {
+                    saved = directory.ages.clone();
+                }
             }
             tokio::time::sleep(limits::STATIC_FILE_POLL).await;
         }
     }
 
-    fn publish(&mut self, directory: &Directory) {
+    fn publish(&mut self, directory: &mut Directory) {
         let mut findings: Vec<Finding> = directory.errors().map(file_finding).collect();
         let report = self.report.borrow_and_update().clone();
         let may_publish = findings.is_empty() || self.tables.borrow().is_some();
@@ -63,6 +72,7 @@ impl EdgeFiles {
             let (mut inputs, duplicates) =
                 directory.inputs(&report.report, &self.config.certificates);
             findings.extend(duplicates.iter().map(file_finding));
+            directory.ages.assign(&mut inputs.routes, identity::now());
             inputs.served_settings = super::served_settings(&self.tables);
             let compilation = edge::compile(&inputs);
             findings.extend(status_findings(&compilation));
@@ -76,6 +86,7 @@ impl EdgeFiles {
 #[derive(Debug, Default)]
 struct Directory {
     files: BTreeMap<PathBuf, ObjectFile>,
+    ages: RouteAges,
     /// Why the directory cannot be listed; its files stay in use.
     error: Option<String>,
 }
@@ -179,13 +190,15 @@ fn file_finding(error: impl Into<String>) -> Finding {
 
 /// In Kubernetes, such a route is another controller's.
 fn unattached_routes(inputs: &EdgeInputs, compilation: &EdgeCompilation) -> Vec<Finding> {
-    let finding = |key: String| {
-        Finding::new(&key, FindingLevel::Warning, "none of its parents is a Gateway here")
+    let finding = |key: RouteKey| {
+        let text = "none of its parents is a Gateway here";
+        Finding::new(&key.to_string(), FindingLevel::Warning, text)
+            .with_owner(FindingOwner::Namespace(key.name.namespace))
             .with_fix("correct `spec.parentRefs`; a ServiceImport's route needs `rialto apply`")
     };
     let keys = inputs.routes.iter().map(|route| route.key());
     let unattached = keys.filter(|key| !compilation.routes.contains_key(key));
-    unattached.map(|key| finding(key.to_string())).collect()
+    unattached.map(finding).collect()
 }
 
 #[cfg(test)]

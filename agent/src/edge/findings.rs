@@ -1,11 +1,10 @@
 //! What `rialto check` says about the cluster's Gateways and their routes.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
 
 use rialto_routing::edge::EdgeCompilation;
-use rialto_types::edge::{Condition, ConditionKind};
-use rialto_types::finding::{Finding, FindingLevel};
+use rialto_types::edge::{Condition, ConditionKind, ObjectName};
+use rialto_types::finding::{Finding, FindingLevel, FindingOwner};
 use rialto_types::id::GatewayName;
 use tokio::sync::watch;
 
@@ -16,38 +15,64 @@ use crate::limits;
 /// The Gateway of each edge that is connected to the agent, by stream id.
 pub type ConnectedEdges = BTreeMap<u64, GatewayName>;
 
-/// The conditions that report a problem.
+/// The conditions that report a problem. It is a failure if the object serves no client.
 pub(crate) fn status_findings(compilation: &EdgeCompilation) -> Vec<Finding> {
     let mut findings = Vec::new();
-    let mut add = |about: fmt::Arguments<'_>, conditions: &[Condition]| {
-        let failed = conditions.iter().find(|it| match it.kind {
-            ConditionKind::Accepted | ConditionKind::ResolvedRefs => !it.is_true,
-            ConditionKind::Conflicted => it.is_true,
-            ConditionKind::Programmed | ConditionKind::OverlappingTLSConfig => false,
-        });
-        findings.extend(failed.map(|Condition { reason, message, .. }| {
-            let text = format!("{}: {message}", reason.as_str());
-            Finding::new(&about.to_string(), FindingLevel::Warning, text)
-        }));
-    };
     for (name, compiled) in &compilation.gateways {
-        add(format_args!("Gateway {name}"), &compiled.status.conditions);
+        let served = compiled.table.as_ref().map_or(&[][..], |table| &table.listeners);
+        let usable =
+            served.iter().filter(|it| !it.protocol.terminates_tls() || !it.certificates.is_empty());
+        let usable: BTreeSet<&str> = usable.map(|it| it.name.as_str()).collect();
+        let about = format!("Gateway {name}");
+        findings.extend(problem(&about, name, &compiled.status.conditions, !usable.is_empty()));
         for listener in &compiled.status.listeners {
-            add(format_args!("Gateway {name}, listener {}", listener.name), &listener.conditions);
+            let about = format!("{about}, listener {}", listener.name);
+            let is_served = usable.contains(listener.name.as_str());
+            findings.extend(problem(&about, name, &listener.conditions, is_served));
         }
     }
     for (key, parents) in &compilation.routes {
-        for parent in parents {
-            add(format_args!("{key}"), &parent.conditions);
-        }
+        let mut conditions = parents.iter().flat_map(|parent| &parent.conditions);
+        let is_served = conditions.any(|it| it.kind == ConditionKind::Accepted && it.is_true);
+        findings.extend(
+            parents.iter().filter_map(|it| problem(key, &key.name, &it.conditions, is_served)),
+        );
     }
     findings
 }
 
-/// Publishes the first findings, and logs those that are new.
+fn problem(
+    about: &impl ToString,
+    object: &ObjectName,
+    conditions: &[Condition],
+    is_served: bool,
+) -> Option<Finding> {
+    let Condition { reason, message, .. } = conditions.iter().find(|it| match it.kind {
+        ConditionKind::Accepted | ConditionKind::ResolvedRefs => !it.is_true,
+        ConditionKind::Conflicted => it.is_true,
+        ConditionKind::Programmed | ConditionKind::OverlappingTLSConfig => false,
+    })?;
+    let level = if is_served { FindingLevel::Warning } else { FindingLevel::Failed };
+    let text = format!("{}: {message}", reason.as_str());
+    let owner = FindingOwner::Namespace(object.namespace.clone());
+    Some(Finding::new(&about.to_string(), level, text).with_owner(owner))
+}
+
+/// Failures before warnings, and a limited number for each owner.
+fn most_urgent(mut findings: Vec<Finding>) -> Vec<Finding> {
+    findings.sort_by_key(|finding| finding.level != FindingLevel::Failed);
+    let mut counts = BTreeMap::new();
+    findings.retain(|finding| {
+        let count = counts.entry(finding.owner.clone()).or_insert(0);
+        *count += 1;
+        *count <= limits::EDGE_FINDINGS_MAX
+    });
+    findings.into_iter().take(limits::EDGE_FINDINGS_TOTAL_MAX).map(Finding::truncated).collect()
+}
+
+/// Publishes the most urgent findings, and logs those that are new.
 pub(crate) fn publish_findings(findings: Vec<Finding>, sender: &watch::Sender<Vec<Finding>>) {
-    let first = findings.into_iter().take(limits::EDGE_FINDINGS_MAX);
-    let findings: Vec<Finding> = first.map(Finding::truncated).collect();
+    let findings = most_urgent(findings);
     for finding in findings.iter().filter(|it| !sender.borrow().contains(it)) {
         tracing::warn!(about = finding.about, problem = finding.text, "edge configuration");
     }
@@ -85,6 +110,7 @@ fn unserved_gateways(tables: &EdgeTables, connected: &ConnectedEdges) -> Vec<Fin
         let text = format!("no edge of Gateway {name} is connected to the agent");
         Finding::new("edge gateways", FindingLevel::Failed, text)
             .with_fix("start `rialto edge`; in Kubernetes, look at the Gateway's status and pods")
+            .with_owner(FindingOwner::Namespace(name.namespace.clone()))
     };
-    unserved.take(limits::EDGE_FINDINGS_MAX).map(|(name, _)| finding(name)).collect()
+    most_urgent(unserved.map(|(name, _)| finding(name)).collect())
 }

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Instant;
 
-use rialto_types::finding::{Finding, FindingLevel};
+use rialto_types::finding::{Finding, FindingLevel, FindingOwner};
 use rialto_types::id::ServiceName;
 use rialto_types::resource::naming::{EXTERNAL_HOST_LABEL, ExternalCheck, ExternalServiceSpec};
 use rialto_types::resource::service::Transport;
@@ -215,9 +215,11 @@ impl ExternalRegistry {
     }
 }
 
-/// The subject makes it appear with the service, for everybody who may read that.
+/// The owner makes it appear with the service, for everybody who may read that.
 fn finding(service: &ServiceName, text: String, fix: &str) -> Finding {
-    Finding::new(&format!("service {service}"), FindingLevel::Warning, text).with_fix(fix)
+    Finding::new(&format!("service {service}"), FindingLevel::Warning, text)
+        .with_fix(fix)
+        .with_owner(FindingOwner::Service(service.clone()))
 }
 
 #[cfg(test)]

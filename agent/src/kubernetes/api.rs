@@ -3,8 +3,8 @@
 use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::time::Duration;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
 use crate::limits;
 use bytes::Bytes;
@@ -20,6 +20,7 @@ use kube::client::retry::RetryPolicy;
 use kube::core::WatchEvent;
 use kube::{Client, Config};
 use rialto_types::error::Chain;
+use rialto_types::finding::Finding;
 use rialto_wire::identity::crypto;
 use rialto_wire::subscribe::Backoff;
 use rustls::pki_types::CertificateDer;
@@ -30,6 +31,10 @@ use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 use tower::retry::RetryLayer;
 use tower::{BoxError, ServiceBuilder};
+
+mod refusals;
+
+use refusals::RefusedWrites;
 
 /// The API server's address, its CA and the agent's token. Kubernetes mounts the last two into
 /// every pod.
@@ -121,7 +126,12 @@ impl Error {
 
     /// Whether the error concerns only the requested object, so that other requests may succeed.
     pub fn is_object_error(&self) -> bool {
-        self.is_not_found() || self.is_conflict() || self.is_invalid() || self.is_forbidden()
+        // An admission webhook denies with 400 unless it chooses another status.
+        self.has_status(StatusCode::BAD_REQUEST)
+            || self.is_not_found()
+            || self.is_conflict()
+            || self.is_invalid()
+            || self.is_forbidden()
     }
 
     /// Whether retrying is useless until an operator changes something.
@@ -154,6 +164,7 @@ pub struct KubeClient {
     client: Client,
     address: Arc<str>,
     token_file: Arc<Path>,
+    refused: Arc<Mutex<RefusedWrites>>,
 }
 
 impl fmt::Debug for KubeClient {
@@ -176,7 +187,21 @@ impl KubeClient {
             .map_err(BoxError::from)
             .service(http2_client(tls_config(&server.ca_file)?));
         let client = Client::new(service, config.default_namespace);
-        Ok(Self { client, address: address.into(), token_file: Arc::from(&*server.token_file) })
+        Ok(Self {
+            client,
+            address: address.into(),
+            token_file: Arc::from(&*server.token_file),
+            refused: Arc::default(),
+        })
+    }
+
+    /// The writes of all clones that the API server keeps refusing.
+    pub(crate) fn refused_writes(&self) -> Vec<Finding> {
+        self.refused().findings(Instant::now())
+    }
+
+    fn refused(&self) -> MutexGuard<'_, RefusedWrites> {
+        self.refused.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, Error> {
@@ -190,8 +215,11 @@ impl KubeClient {
         kind: BodyKind,
         object: &impl Serialize,
     ) -> Result<T, Error> {
-        let bytes = serde_json::to_vec(object).expect("objects have text keys");
-        parse(path, &self.fetch(method, path, Some((kind, bytes))).await?)
+        let object = serde_json::to_value(object).expect("objects have text keys");
+        let result =
+            self.fetch(method.clone(), path, Some((kind, object.to_string().into()))).await;
+        self.refused().record((&method, path, &object), result.as_ref().err(), Instant::now());
+        parse(path, &result?)
     }
 
     /// Gets one page of the list at `query`, which ends in `?` or `&`. Lowers `limit` until the

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use futures::StreamExt;
 use http::Method;
 use rialto_types::error::Chain;
-use rialto_types::finding::{Finding, FindingLevel};
+use rialto_types::finding::{Finding, FindingLevel, FindingOwner};
 use rialto_types::id::ServiceName;
 use rialto_types::snapshot::{ServiceEntry, Snapshot};
 use rialto_wire::subscribe::Backoff;
@@ -56,7 +56,11 @@ impl ClusterLocalController {
             let wanted = wanted_services(&snapshot);
             self.aliased.set_names(wanted.keys().cloned().collect());
             let objects = observed.borrow_and_update().clone();
-            let Plan { writes, mut problems } = plan::plan(&wanted, &objects);
+            let Plan { writes, problems } = plan::plan(&wanted, &objects);
+            let problems = problems.into_iter().take(limits::FAILING_SERVICES_SHOWN_MAX);
+            let mut findings: Vec<Finding> = problems
+                .map(|(text, fix, name)| failure(text, fix).with_owner(FindingOwner::Service(name)))
+                .collect();
             let wait = match self.write_all(writes).await {
                 Ok(()) => {
                     backoff.reset();
@@ -64,15 +68,11 @@ impl ClusterLocalController {
                 }
                 Err(error) => {
                     tracing::warn!(error = %Chain(&error), "cannot write for a cluster.local name");
-                    problems.extend(write_problem(&error));
+                    findings.extend(write_problem(&error));
                     error.retry_delay(&mut backoff)
                 }
             };
-            let findings = problems
-                .into_iter()
-                .take(limits::FAILING_SERVICES_SHOWN_MAX)
-                .map(|(text, fix)| Finding::new(ABOUT, FindingLevel::Failed, text).with_fix(fix));
-            send_if_changed(&self.findings, findings.collect());
+            send_if_changed(&self.findings, findings);
             let differs = |new: &Option<Arc<Snapshot>>| {
                 new.as_deref().is_some_and(|new| wanted_services(new) != wanted)
             };
@@ -127,12 +127,16 @@ fn wanted_services(snapshot: &Snapshot) -> BTreeMap<ServiceName, &ServiceEntry> 
     hosts.map(|(host, service)| (host.service.clone(), service)).collect()
 }
 
-fn write_problem(error: &Error) -> Option<(String, &'static str)> {
+fn failure(text: String, fix: &str) -> Finding {
+    Finding::new(ABOUT, FindingLevel::Failed, text).with_fix(fix)
+}
+
+fn write_problem(error: &Error) -> Option<Finding> {
     let fix = match error.is_not_permitted() {
         true => {
             "let the agent create Services: set the chart's value `rbac.createServices` to true"
         }
         false => "correct what the API server names",
     };
-    error.is_permanent().then(|| (format!("a name does not work: {error}"), fix))
+    error.is_permanent().then(|| failure(format!("a name does not work: {error}"), fix))
 }

@@ -26,6 +26,7 @@ use tokio::sync::watch;
 
 use super::api::{BodyKind, Error, KubeClient};
 use super::mcs::ImportHealth;
+use super::object::ObjectList;
 use crate::kubernetes::AgentMode;
 
 mod evaluate;
@@ -72,6 +73,11 @@ impl ClusterDiagnostics {
                     tracing::debug!(%error, "cannot write an Event; retrying");
                 }
             }
+            // These get no Event, which the API server may refuse too.
+            found.extend(self.api.refused_writes());
+            if self.mode == AgentMode::Control {
+                found.extend(self.count_agents().await.ok().and_then(evaluate::check_standby));
+            }
             send_if_changed(&self.findings, found);
             let names_fail = facts
                 .dns_forwarding
@@ -95,6 +101,14 @@ impl ClusterDiagnostics {
             self.api.send::<IgnoredAny>(Method::POST, &path, BodyKind::Object, &event).await?;
         }
         Ok(())
+    }
+
+    /// The agent pods of the chart.
+    async fn count_agents(&self) -> Result<usize, Error> {
+        let labels = "app.kubernetes.io/name=rialto,app.kubernetes.io/component=agent";
+        let namespace = &self.namespace;
+        let path = format!("/api/v1/namespaces/{namespace}/pods?labelSelector={labels}");
+        Ok(self.api.get::<ObjectList<IgnoredAny>>(&path).await?.items.map_or(0, |it| it.len()))
     }
 
     async fn collect_facts(&mut self) -> ClusterFacts {

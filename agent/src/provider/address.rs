@@ -2,6 +2,8 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
+use rialto_types::resource::cluster::ClusterSpec;
+
 /// Whether gateway and workload may share a machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Loopback {
@@ -26,13 +28,21 @@ pub enum Error {
     Loopback(IpAddr),
 }
 
+pub(crate) fn is_in_default_virtual_range(address: IpAddr) -> bool {
+    let ClusterSpec { vip_range, vip_range6, .. } = ClusterSpec::default();
+    match address {
+        IpAddr::V4(v4) => vip_range.contains(&v4),
+        IpAddr::V6(v6) => vip_range6.contains(&v6),
+    }
+}
+
 /// Rejects addresses that remote callers must not reach through a gateway.
 pub fn check(address: IpAddr, loopback: Loopback) -> Result<(), Error> {
     let (link_local, reserved) = match address {
         IpAddr::V4(v4) => (v4.is_link_local(), v4.octets()[0] >= 240 || v4.octets()[0] == 0),
         IpAddr::V6(v6) => (v6.is_unicast_link_local(), false),
     };
-    let what = if address.is_unspecified() || reserved {
+    let what = if address.is_unspecified() || reserved || is_in_default_virtual_range(address) {
         "a reserved address (virtual IPs come from there)"
     } else if address.is_multicast() {
         "a multicast address"

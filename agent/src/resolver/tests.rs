@@ -26,6 +26,10 @@ fn respond(query: &[u8], is_udp: bool) -> Vec<u8> {
         ("alias.test.", _) => {
             vec![RData::CNAME(CNAME(Name::from_ascii("both.test.").expect("a name")))]
         }
+        ("orders.corp.test." | "only-virtual.test.", RecordType::AAAA) => {
+            vec![RData::AAAA("fd52:6961:6c74:6f00::5".parse().expect("an address"))]
+        }
+        ("orders.corp.test.upstream.clusterset.local.", RecordType::A) => vec![a(5)],
         ("flaky.other.test.", _) => fail(ResponseCode::ServFail),
         ("refused.test." | "refused.other.test." | "gone.consul.other.test.", _) => {
             fail(ResponseCode::Refused)
@@ -181,4 +185,14 @@ fn resolv_conf_is_read_with_comments_and_bad_lines() {
     let text = "# a\r\nnameserver 10.0.0.53 ; b\r\nnameserver x\r\nnameserver ::1\r\nsearch .\r\n";
     let servers = ["10.0.0.53:53", "[::1]:53"].map(|it| it.parse().expect("an address"));
     assert_eq!(parse_resolv_conf(text.as_bytes()).0, servers);
+}
+
+#[tokio::test]
+async fn an_endpoints_name_never_resolves_to_a_virtual_ip() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (resolver, snapshot) = (resolver(&dir).await, Snapshot::default());
+    let lookup = async |name| resolver.lookup_endpoint(name, &snapshot).await.map(|it| it.records);
+    assert_eq!(lookup("orders").await, Ok(vec![[10, 0, 0, 5].into()]));
+    assert_eq!(lookup("only-virtual.test").await, Err(EndpointError::Virtual));
+    assert_eq!(lookup("missing.test").await, Err(ResolveError::NotFound.into()));
 }

@@ -1,4 +1,6 @@
 use rialto_types::resource::service::AppProtocol;
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+use tokio::net::TcpListener;
 
 use super::*;
 
@@ -47,4 +49,37 @@ fn only_own_records_are_listed_and_they_equal_what_was_rendered() {
     let node = json!({"Services": {"a": record.content, "b": foreign, "c": {"Meta": null}}});
     assert_eq!(catalog::parse_own(node.to_string().as_bytes(), "west").expect("JSON"), [record]);
     assert_eq!(catalog::parse_own(b"null", "west").expect("JSON"), []);
+}
+
+/// The URL of a server whose catalog has one instance, at `host`.
+async fn server(has_leader: bool, host: &str) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let url = format!("http://{}", listener.local_addr().expect("bound"));
+    let services = ["consul", "web"].map(|id| json!({"ID": id, "Service": id, "Port": 80}));
+    let body = json!([{"Node": "one", "Address": host, "Services": services}]).to_string();
+    let response = format!(
+        "HTTP/1.1 200 OK\r\nX-Consul-Index: 1\r\nX-Consul-KnownLeader: {has_leader}\r\n\
+         Content-Length: {}\r\n\r\n{body}",
+        body.len()
+    );
+    tokio::spawn(async move {
+        while let Ok((mut stream, _)) = listener.accept().await {
+            let mut lines = BufReader::new(&mut stream).lines();
+            while lines.next_line().await.expect("a request").is_some_and(|it| !it.is_empty()) {}
+            stream.write_all(response.as_bytes()).await.expect("sent");
+        }
+    });
+    url
+}
+
+#[tokio::test]
+async fn a_server_without_a_leader_is_not_followed() {
+    let urls = [server(false, "10.0.0.1").await, server(true, "10.0.0.2").await];
+    let read = async |urls: &[String]| {
+        let config: ConsulConfig = serde_json::from_value(json!({"urls": urls})).expect("valid");
+        config.adapter("east").expect("an adapter").reader.next().await
+    };
+    assert_eq!(read(&urls).await.expect("the second").instances[0].host, "10.0.0.2");
+    let error = read(&urls[..1]).await.expect_err("outdated");
+    assert!(format!("{error:#}").contains("no leader"), "{error:#}");
 }

@@ -7,6 +7,7 @@ use crate::discovery::adapter::Continuity;
 use crate::discovery::memory::SourceMemory;
 
 /// Each line is `SERVICE PORT KEY=VALUE...`, and is registered after the lines above it.
+/// A line `-` deregisters the oldest instance. One that ends in `+` is listed only with the next.
 fn translated(config: &str, lines: &str) -> String {
     let config = format!("{{name: consul, namespace: shop, {config}}}");
     let config: SourceConfig = serde_saphyr::from_str(&config).expect("a source");
@@ -15,16 +16,23 @@ fn translated(config: &str, lines: &str) -> String {
     for line in lines.lines() {
         let words: Vec<&str> = line.split_whitespace().collect();
         let pairs = words.iter().filter_map(|word| word.split_once('='));
-        instances.push(Instance {
-            service: words[0].into(),
-            host: "10.0.0.1".into(),
-            port: words[1].parse().expect("a port"),
-            metadata: pairs.map(|(key, value)| (key.into(), value.into())).collect(),
-            ..Instance::default()
-        });
-        memory.handle_listing(instances.clone(), Continuity::Unbroken, Instant::now());
+        if words == ["-"] {
+            instances.remove(0);
+        } else {
+            instances.push(Instance {
+                service: words[0].into(),
+                host: "10.0.0.1".into(),
+                port: words[1].parse().expect("a port"),
+                metadata: pairs.map(|(key, value)| (key.into(), value.into())).collect(),
+                ..Instance::default()
+            });
+        }
+        if !line.ends_with('+') {
+            memory.handle_listing(instances.clone(), Continuity::Unbroken, Instant::now());
+            translate(&config, memory.known_mut());
+        }
     }
-    let (services, problems) = translate(&config, memory.known());
+    let (services, problems) = translate(&config, memory.known_mut());
     let services = services.iter().map(|it| {
         let SourceService { name, origin, port, is_exported, .. } = it;
         let protocol = it.protocol.as_str();
@@ -85,9 +93,40 @@ fn a_bad_instance_spoils_no_other() {
 }
 
 #[test]
-fn one_instance_does_not_move_a_service_to_another_namespace() {
-    let text = translated("otherNamespaces: [books]", "a 80\na 81\na 82 rialto-namespace=books");
-    assert!(text.starts_with("shop/a:80") && text.contains("most instances have no"), "{text}");
+fn a_service_moves_only_when_every_instance_names_the_new_namespace() {
+    for (lines, expected) in [
+        ("a 80 PAY EXPORT; a 81", "pay/a:80 tcp export=true"),
+        ("a 80 PAY EXPORT +; a 81 +; a 82", "pay/a:80 tcp export=true"),
+        ("a 80 PAY; a 81 EXPORT; a 82 EXPORT; -", "pay/a:80 tcp export=true"),
+        ("a 80 PAY; -; a 80 EXPORT", "pay/a:80 tcp export=true"),
+        ("a 80 PAY; a 81 SHOP EXPORT; a 82 SHOP", "pay/a:80 tcp export=false"),
+        ("a 80; a 81 PAY EXPORT; a 82 PAY", "shop/a:80 tcp export=false"),
+        ("a 80 PAY; a 81 SHOP; -", "shop/a:80"),
+        ("a 80 PAY EXPORT +; a 81 EXPORT", "`a`: it is left out"),
+        ("a 80 rialto-port=90 rialto-protocol=http; a 81", "shop/a:90 http"),
+        ("a 80; a 81 rialto-port=90 rialto-protocol=http", "shop/a:80 tcp"),
+    ] {
+        let full = lines
+            .replace(';', "\n")
+            .replace("PAY", "rialto-namespace=pay")
+            .replace("SHOP", "rialto-namespace=shop")
+            .replace("EXPORT", "rialto-export=true");
+        let text = translated("otherNamespaces: [pay]", &full);
+        assert!(text.starts_with(expected), "{lines}: {text}");
+    }
+}
+
+#[test]
+fn a_listing_of_an_earlier_release_keeps_the_namespace_of_its_majority() {
+    let config = "{name: consul, namespace: shop, otherNamespaces: [pay]}";
+    let config: SourceConfig = serde_saphyr::from_str(config).expect("a source");
+    let stored = "services: {a: {order: 0, port: 80}}\ninstances:
+- {service: a, port: 80}
+- {service: a, port: 81, metadata: {rialto-namespace: pay}}
+- {service: a, port: 82, metadata: {rialto-namespace: pay}}";
+    let mut known = serde_saphyr::from_str(stored).expect("a listing");
+    let service = translate(&config, &mut known).0.remove(0);
+    assert_eq!((service.name.to_string().as_str(), service.endpoints.len()), ("pay/a", 3));
 }
 
 #[test]
@@ -127,7 +166,7 @@ fn instances_with_different_interfaces_and_unused_settings_are_reported() {
     let mut memory = SourceMemory::new(KnownInstances::default(), Duration::ZERO);
     let instances = vec![instance(1, "v1"), instance(2, "v1"), instance(3, "v2")];
     memory.handle_listing(instances, Continuity::Unbroken, Instant::now());
-    let (_, problems) = translate(&config, memory.known());
+    let (_, problems) = translate(&config, memory.known_mut());
     assert!(problems.concat().contains("`10.0.0.1:1` and `10.0.0.1:3` differ"), "{problems:?}");
     assert_eq!(unmatched_settings(&config, memory.known()), ["`greter`"]);
 }

@@ -68,6 +68,39 @@ fn failed_conditions_become_findings() {
     assert_eq!(machine.table().expect("a table").listeners[0].certificates, []);
 }
 
+#[test]
+fn a_new_route_displaces_no_older_one_after_an_edit_or_a_restart() {
+    let mut machine = Machine::new();
+    let assert_older_wins = |machine: &Machine| {
+        let found = machine.files.findings.borrow()[0].clone();
+        assert_eq!(
+            (found.about.as_str(), found.level),
+            ("GRPCRoute shop/api", FindingLevel::Failed)
+        );
+        assert_eq!(found.owner, Some(FindingOwner::Namespace("shop".parse().expect("a name"))));
+    };
+    machine.write("gateway.yaml", GATEWAY);
+    machine.write("web.yaml", ROUTE);
+    machine.write("api.yaml", &ROUTE.replace("HTTPRoute", "GRPCRoute").replace("web", "api"));
+    assert_older_wins(&machine);
+
+    std::fs::remove_file(machine.root.path().join("web.yaml")).expect("it exists");
+    machine.write(".web.yaml", ROUTE);
+    let stored = serde_json::to_string(&machine.directory.ages).expect("JSON");
+    let ages = serde_json::from_str(&stored).expect("the ages");
+    machine.directory = Directory { ages, ..Directory::default() };
+    machine.write("moved.yaml", &ROUTE.replace("80", "81"));
+    assert_older_wins(&machine);
+}
+
+#[test]
+fn listeners_in_conflict_are_failures() {
+    let mut machine = Machine::new();
+    machine.write("gateway.yaml", &format!("{GATEWAY}  - {{name: b, port: 8443, protocol: TCP}}"));
+    let levels: Vec<_> = machine.files.findings.borrow().iter().map(|it| it.level).collect();
+    assert_eq!(levels, [FindingLevel::Failed; 3], "{}", machine.problems());
+}
+
 struct Machine {
     root: tempfile::TempDir,
     directory: Directory,
@@ -90,7 +123,7 @@ impl Machine {
     fn write(&mut self, name: &str, text: &str) {
         std::fs::write(self.root.path().join(name), text).expect("a file");
         assert!(self.directory.poll(self.root.path()), "{name} changed");
-        self.files.publish(&self.directory);
+        self.files.publish(&mut self.directory);
     }
 
     fn table(&self) -> Option<Arc<EdgeTable>> {

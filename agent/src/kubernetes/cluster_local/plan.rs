@@ -39,8 +39,8 @@ pub(super) enum Write {
 #[derive(Debug, Default, PartialEq)]
 pub(super) struct Plan {
     pub(super) writes: Vec<Write>,
-    /// Why names do not work, each with the fix.
-    pub(super) problems: Vec<(String, &'static str)>,
+    /// Why names do not work, each with the fix and the service.
+    pub(super) problems: Vec<(String, &'static str, ServiceName)>,
 }
 
 pub(super) fn plan(wanted: &BTreeMap<ServiceName, &ServiceEntry>, objects: &LocalObjects) -> Plan {
@@ -48,7 +48,8 @@ pub(super) fn plan(wanted: &BTreeMap<ServiceName, &ServiceEntry>, objects: &Loca
     for (name, local) in objects {
         let mut entry = wanted.get(name).copied();
         if let Some((problem, fix)) = entry.and_then(|entry| find_obstacle(entry, local)) {
-            plan.problems.push((format!("{name} does not reach other clusters: {problem}"), fix));
+            let text = format!("{name} does not reach other clusters: {problem}");
+            plan.problems.push((text, fix, name.clone()));
             entry = None;
         }
         plan.writes.extend(plan_service(name, entry, local.service.as_ref()));

@@ -83,6 +83,14 @@ pub(super) fn evaluate(facts: &ClusterFacts) -> Vec<Finding> {
     findings
 }
 
+pub(super) fn check_standby(agent_pods: usize) -> Option<Finding> {
+    let text = "there is none: if the agent is away for the gateways' `callerGrace`, policies that \
+                name callers refuse new connections";
+    let fix = "set the chart's value `agent.replicas` to 2";
+    (agent_pods == 1)
+        .then(|| Finding::new("standby agent", FindingLevel::Warning, text).with_fix(fix))
+}
+
 fn check_rbac(facts: &ClusterFacts) -> Finding {
     const ABOUT: &str = "permissions";
     let rules = match &facts.rules {

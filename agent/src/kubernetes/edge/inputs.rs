@@ -7,7 +7,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use rialto_routing::edge::{self, EdgeInputs, SecretError};
 use rialto_types::edge::{CertificateFiles, Gateway, ObjectMeta, ObjectName, ReferenceGrant};
-use rialto_types::finding::{Finding, FindingLevel};
+use rialto_types::finding::{Finding, FindingLevel, FindingOwner};
 use rialto_types::text::plain_pem;
 use rialto_wire::identity::crypto;
 use rustls::pki_types::pem::PemObject;
@@ -72,7 +72,8 @@ pub(super) fn collect(cache: &EdgeCache) -> EdgeInputs {
 pub(super) fn unusable_names(cache: &EdgeCache) -> Vec<Finding> {
     let names = own_gateways(cache).filter_map(EdgeObject::name);
     let finding = |name: ObjectName| {
-        Finding::new(&format!("Gateway {name}"), FindingLevel::Warning, UNUSABLE_NAME)
+        Finding::new(&format!("Gateway {name}"), FindingLevel::Failed, UNUSABLE_NAME)
+            .with_owner(FindingOwner::Namespace(name.namespace))
     };
     names.filter(|name| gateway_name(name).is_none()).map(finding).collect()
 }
