@@ -48,7 +48,7 @@ UI_SOURCES := api/openapi.json ui/index.html ui/vite.config.ts \
   test-clients test-clients-fast test-networks test-registries test-stateful \
   test-without-binary test-with-binary build-tests test-page-alone test-page-demo \
   test-soak simulate test-api test-sso test-sso-debug \
-  test-throughput test-overload test-rust test-page bench bench-page bench-access \
+  test-throughput test-overload test-rust test-page bench bench-page bench-access bench-budget \
   bench-kubernetes bench-routes bench-scale screenshots check build ui \
   check-format check-dependencies check-rust check-page check-scripts page dist test-release test-deb \
   setup-demo setup-test setup-python setup-dist setup-gate
@@ -174,6 +174,9 @@ bench-page: ui ## benchmark the web UI with 50 simulated clusters and 2,000 serv
 
 bench-access: $(BUILD_UNLESS_GIVEN) ## time who-can-call, history and who-can with 50 clusters and 2,000 services
 	bench/access_queries.py $(RIALTO) $(ARGS)
+
+bench-budget: $(BUILD_UNLESS_GIVEN) ## time one team's changes while another uses its whole budget
+	bench/budget.py $(RIALTO) $(ARGS)
 
 bench-kubernetes: ## benchmark an agent against a large cluster
 	CARGO=$(CARGO) bench/kubernetes.sh $(ARGS)
