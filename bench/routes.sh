@@ -22,7 +22,7 @@ report() { k "$EAST" --namespace rialto logs deployment/rialto-agent --tail 20; 
 make_clusters
 start_bridge
 install_gateway_api "$EAST"
-join east "$EAST" --set edge.enabled=true,edge.replicas=1,gateway.replicas=1,dns.replicas=1 \
+join east "$EAST" --set edge.enabled=true,agent.replicas=1,edge.replicas=1,gateway.replicas=1,dns.replicas=1 \
   --set-string gateway.accessLog=off,edge.config.accessLog=off
 r apply -f - >/dev/null <<Y
 apiVersion: rialto.dev/v1alpha1

@@ -38,6 +38,7 @@ expect 'traceShare: 0.05' render \
 expect 'set the collector' render --set gateway.traceShare=0.1
 expect "endpoint" render --set gateway.otlp.endpoint=collector:4317
 [ "$(render --set certificateGrace=0s | grep -c 'certificateGrace: "0s"')" = 3 ]
+expect 'callerGrace: "5m"' render --set gateway.callerGrace=5m
 expect "mode" render --set mode=Rule
 expect "additional properties 'gatway' not allowed" render --set gatway.replicas=2
 expect 'url: http://prometheus:9090' render_bridge --set advertise=a:1 \

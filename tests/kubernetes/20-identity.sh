@@ -73,6 +73,15 @@ done
 until_has "hello from west" from buyer
 step "pods that call as the first thing of their life are known: $known of 3"
 
+scale_agents() { k "$EAST" --namespace rialto scale deployment/rialto-agent --replicas "$1" >/dev/null; }
+scale_agents 0
+until_has "refused" refused buyer
+scale_agents 1
+until_has "hello from west" from buyer
+until_has "standby agent" checked
+scale_agents 2
+step "identities expire without an agent, return with one, and check asks for a standby"
+
 r delete accesspolicy shop/hello-buyers --wait >/dev/null 2>&1
 until_has "hello from west" from thief
 

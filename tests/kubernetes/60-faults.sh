@@ -27,7 +27,7 @@ until_has "Silent" agent_is west
 silent=$(since "$at")
 sleep 5
 at=$EPOCHREALTIME
-k "$WEST" --namespace rialto scale deployment/rialto-agent --replicas 1 >/dev/null
+k "$WEST" --namespace rialto scale deployment/rialto-agent --replicas 2 >/dev/null
 until_has "Connected" agent_is west
 back=$(since "$at")
 wait "$loading"

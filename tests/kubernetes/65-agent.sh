@@ -1,26 +1,19 @@
 # A bad object costs that object alone, large pods do not keep an agent from starting, an agent
-# hands over to its successor, and it restores an identity that was wiped.
+# hands over to its standby, and it restores an identity that was wiped.
 # shellcheck shell=bash
 
-agent_log() { k "$WEST" --namespace rialto logs deployment/rialto-agent "$@"; }
+active_agent() { k "$WEST" --namespace rialto get lease rialto-agent -o 'jsonpath={.spec.holderIdentity}'; }
+agent_log() { k "$WEST" --namespace rialto logs "$(active_agent)" "$@"; }
 scale_details() {
   k "$WEST" --namespace books scale deployment/details --replicas "$1" >/dev/null
   until_has "$1/$1 healthy" r describe service books/details
 }
-# Fails while there is more than one, as during a rollout.
-agent_pod() {
-  k "$WEST" --namespace rialto get pods --selector app.kubernetes.io/component=agent --output name |
-    awk '{ print } END { exit NR != 1 }'
-}
-restart_agent() {
-  local pod
+replace_agent() {
   are_ready "$WEST"
-  until_has rialto-agent agent_pod
-  pod=$(agent_pod)
+  until_has "agent is up" agent_log
   agent_log --follow >"$work/old-agent.log" &
-  k "$WEST" --namespace rialto rollout restart deployment/rialto-agent >/dev/null
+  k "$WEST" --namespace rialto delete pod "$(active_agent)" --timeout 60s >/dev/null
   are_ready "$WEST"
-  k "$WEST" --namespace rialto wait --for delete "$pod" --timeout 60s >/dev/null
   until_has "agent is up" agent_log
 }
 # time_of TEXT: when the first line of a log with TEXT was written, in seconds.
@@ -49,7 +42,7 @@ for number in range(170):
         "spec": {"schedulingGates": [{"name": "never"}], "containers": [{"name": "c", "image": "busybox:1"}]},
     }))
 X
-restart_agent
+replace_agent
 scale_details 1
 k "$WEST" --namespace default delete pods --selector large --wait=false >/dev/null
 step "the agent starts beside 170 pods of 200 kB"
@@ -57,7 +50,7 @@ step "the agent starts beside 170 pods of 200 kB"
 h_west() { helm --kubeconfig "$WEST" --namespace rialto "$@"; }
 if [[ $(helm version --short) == v3.* ]]; then replace=(--force); else replace=(--force-replace --server-side=false); fi
 h_west upgrade rialto deploy/helm/rialto --reuse-values "${replace[@]}" >/dev/null
-restart_agent
+replace_agent
 stopped=$(time_of "stopping; a second signal" <"$work/old-agent.log")
 started_at=$(agent_log | time_of "agent is up")
 scale_details 2

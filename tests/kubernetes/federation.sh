@@ -25,7 +25,7 @@ end() {
 report() {
   for cluster in ${EAST:+"$EAST"} ${WEST:+"$WEST"}; do
     k "$cluster" get pods,services --all-namespaces -o wide
-    k "$cluster" --namespace rialto logs deployment/rialto-agent --tail 20
+    k "$cluster" --namespace rialto logs --selector app.kubernetes.io/component=agent --tail 20
     k "$cluster" --namespace rialto logs statefulset/rialto-gateway --tail 20
   done
   tail -20 "$work/bridge.log"

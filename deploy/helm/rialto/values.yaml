@@ -63,8 +63,8 @@ rbac:
 # 65532. On OpenShift use `podSecurityContext: {runAsNonRoot: true, seccompProfile: {type:
 # RuntimeDefault}}`.
 agent:
-  # A second replica is a standby. It takes over within 20 seconds if the first one's host is lost.
-  replicas: 1
+  # The second replica is a standby. It takes over within 20 seconds if the first one's host is lost.
+  replicas: 2
   resources:
     requests: {cpu: 50m, memory: 64Mi}
     limits: {memory: 512Mi}
@@ -77,6 +77,9 @@ gateway:
   # Saves each new TCP connection without TLS a round trip. One that opens just as the other
   # cluster's gateway dies or stalls is then reset instead of failing over.
   earlyData: false
+  # How long a pod's address identifies it while no agent is connected; empty for 45s. After that,
+  # policies that name callers refuse new connections, because the address may have a new owner.
+  callerGrace: ""
   # Each gateway has its own Service, through which gateways in other clusters reach it.
   service:
     type: LoadBalancer

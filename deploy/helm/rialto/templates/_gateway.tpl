@@ -12,6 +12,9 @@ dataFolder: /var/lib/rialto
 {{- with .Values.certificateGrace }}
 certificateGrace: {{ quote . }}
 {{- end }}
+{{- with .Values.gateway.callerGrace }}
+callerGrace: {{ quote . }}
+{{- end }}
 agent:
   {{- include "rialto.introduction" . | nindent 2 }}
 tunnel:

@@ -191,6 +191,17 @@ spec:
   ports:
   - {name: local, port: 9905, targetPort: local}
 ---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ $name }}
+  namespace: {{ $.Release.Namespace | quote }}
+  labels: {{- include "rialto.labels" . | nindent 4 }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {{- include "rialto.selector" $selector | nindent 6 }}
+---
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -198,7 +209,7 @@ metadata:
   namespace: {{ $.Release.Namespace | quote }}
   labels: {{- include "rialto.labels" . | nindent 4 }}
 spec:
-  replicas: {{ dig "replicas" 1 .Values.agent }}
+  replicas: {{ dig "replicas" 2 .Values.agent }}
   # The new agent is on standby before the old one stops and releases the Lease.
   strategy: {type: RollingUpdate, rollingUpdate: {maxSurge: 1, maxUnavailable: 0}}
   selector:
