@@ -21,6 +21,7 @@ use crate::state::{ClusterView, Reference, State};
 
 mod access;
 mod budget;
+mod bypass;
 mod external;
 mod guardrail;
 mod overridden;

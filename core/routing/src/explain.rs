@@ -121,7 +121,8 @@ fn trace_request(
             let service = &request.service;
             check_access(service, steps).map_or(Ok(()), Err)?;
             let operation = Operation { service, backend: service, http: authz_http };
-            return policies::explain_fallback(snapshot, &operation, caller.ok(), refusal, steps);
+            let failed = (&operation, &call, draw);
+            return policies::explain_fallback(snapshot, failed, caller.ok(), refusal, steps);
         }
     };
     let denied =

@@ -10,7 +10,9 @@ use rialto_types::snapshot::{Access, FallbackEntry, FaultEntry, IsolationEntry, 
 
 use crate::admission::rate;
 use crate::authorize::{CallerInfo, Operation};
-use crate::choose::{CallError, DecisionTrace as _, SEE_EXPLAIN, Stage};
+use crate::choose::{
+    CallError, DecisionTrace as _, RouteRequest, SEE_EXPLAIN, Stage, choose_backend,
+};
 use crate::failure::{fallback, fault};
 
 /// Adds a step for each isolation that an allowed call passes, and each limit of a Guardrail.
@@ -100,16 +102,15 @@ fn describe_fault(fault: &FaultEntry, is_http: bool) -> String {
 /// Explains the fallback that replaces `refusal`, if there is one.
 pub(super) fn explain_fallback(
     snapshot: &Snapshot,
-    operation: &Operation<'_>,
+    (operation, request, draw): (&Operation<'_>, &RouteRequest<'_>, u64),
     caller: Option<CallerInfo>,
     refusal: CallError,
     steps: &mut Vec<ExplainStep>,
 ) -> Result<(String, Option<CallError>), CallError> {
     let service = operation.service;
     let code = refusal.code;
-    let configured = caller.filter(|_| operation.http.is_some());
-    let configured =
-        configured.and_then(|caller| fallback::find(snapshot, &caller, operation, code));
+    let Some(caller) = caller.filter(|_| operation.http.is_some()) else { return Err(refusal) };
+    let configured = fallback::find(snapshot, &caller, operation, code);
     let is_grpc = operation.http.is_some_and(|http| {
         let mut types = http.headers.iter().filter(|(name, _)| *name == "content-type");
         types.any(|(_, value)| value.starts_with(b"application/grpc"))
@@ -126,5 +127,10 @@ pub(super) fn explain_fallback(
     };
     steps.step(Stage::Cluster, format_args!("{}", refusal.text.replace(SEE_EXPLAIN, "")));
     steps.step(Stage::Fallback, format_args!("{what}, as set by the TrafficPolicy of `{service}`"));
-    Ok((outcome, None))
+    let Some(FallbackEntry::Service(service)) = configured else { return Ok((outcome, None)) };
+    // If the fallback cannot be tried, the caller gets the original error.
+    let request = RouteRequest { service, ..*request };
+    let (backend, _) = choose_backend(snapshot, &request, draw, steps).map_err(|_| refusal)?;
+    let operation = Operation { service, backend, http: operation.http };
+    Ok((outcome, super::explain_access(snapshot, Ok(caller), &operation, steps)))
 }
