@@ -158,7 +158,8 @@ impl RunningAgent {
             components: component_findings.subscribe(),
         };
         start_link(&mut tasks, config, &joined, &outputs, findings, &control);
-        let fleet = fleet::start(&mut tasks, config, &joined, &metrics, &cluster_findings)?;
+        let link = control.link.subscribe();
+        let fleet = fleet::start(&mut tasks, config, &joined, &metrics, &cluster_findings, link)?;
         if let Some(kube) = in_cluster {
             kube.start_diagnostics(&mut tasks, outputs.unaddressed.subscribe(), cluster_findings);
             let statuses = control.statement_statuses.subscribe();

@@ -14,6 +14,7 @@
 //! - [`config`]: the configuration; `state`: what the tasks share; `store`: their files
 
 pub mod adapter;
+mod address_owners;
 pub mod config;
 pub mod consul;
 mod dubbo;

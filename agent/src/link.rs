@@ -113,6 +113,8 @@ pub struct LinkStatus {
     pub problem: Option<String>,
     /// Why the latest report was rejected, if a retry cannot help.
     pub refusal: Option<String>,
+    /// The format that the control plane stores.
+    pub agreed: Format,
 }
 
 /// Keeps a session open forever, reconnecting with backoff.
@@ -294,6 +296,9 @@ impl Link {
             Some(FromBridge::Heartbeat(heartbeat)) => {
                 self.bridges.set_addresses(&heartbeat.bridges);
                 sources.identity.set_expected_trust(&heartbeat.trust);
+                let agreed = heartbeat.agreed_format.into();
+                self.state
+                    .send_if_modified(|it| std::mem::replace(&mut it.agreed, agreed) != agreed);
                 self.set_refused_exports(RefusedExports::parse(&heartbeat.refused_namespaces));
             }
             Some(FromBridge::StatementsDone(_)) => self.statements.handle_done(),

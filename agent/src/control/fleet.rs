@@ -22,6 +22,7 @@ use crate::discovery::state::DiscoveryState;
 use crate::discovery::store::StateFile;
 use crate::kubernetes::import::SnapshotForwarder;
 use crate::limits;
+use crate::link::LinkStatus;
 use crate::metrics::Metrics;
 use crate::provider::Lookup;
 use crate::provider::static_file::StaticFile;
@@ -34,6 +35,7 @@ pub(super) fn start(
     joined: &Joined<'_>,
     metrics: &Metrics,
     findings: &watch::Sender<Vec<Finding>>,
+    link: watch::Receiver<LinkStatus>,
 ) -> anyhow::Result<Option<FleetProvider>> {
     let RegistrySource::Static(path) = &config.registry else { return Ok(None) };
     let state = watch::Sender::new(DiscoveryState::default());
@@ -69,7 +71,7 @@ pub(super) fn start(
         let listener =
             listener.with_context(|| format!("cannot listen for registrations on `{address}`"))?;
         let stored = file("registrations");
-        let registrar = Registrar::new(registration.tokens, state.clone(), stored, metrics());
+        let registrar = Registrar::new(registration.tokens, state.clone(), stored, link, metrics());
         let registrar = Arc::new(registrar);
         let serving = server::serve(listener, registration.tls, registrar.clone());
         spawn(tasks, "the registration listener", serving);

@@ -1,11 +1,13 @@
 //! A fleet's provider: merges its sources again whenever one of them changes.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use rialto_types::finding::Finding;
 use tokio::sync::watch;
 
+use crate::discovery::address_owners::AddressOwners;
 use crate::discovery::merge::merge;
 use crate::discovery::state::DiscoveryState;
 use crate::events::{send_if_changed, sleep_until};
@@ -83,8 +85,10 @@ impl Provider for FleetProvider {
             tokio::select! {
                 event = self.file.next() => match (event, &mut self.from_file) {
                     (RegistryEvent::Replaced(registry), _) => {
-                        let allows_loopback = Some(registry.allows_loopback);
-                        self.state.send_modify(|state| state.allows_loopback = allows_loopback);
+                        self.state.send_modify(|state| {
+                            state.allows_loopback = Some(registry.allows_loopback);
+                            state.address_owners = Arc::new(AddressOwners::of(&registry));
+                        });
                         self.from_file = Some(registry);
                     }
                     (RegistryEvent::Failed(errors), known) => {

@@ -10,6 +10,7 @@ use rialto_types::id::ServiceName;
 use rialto_types::resource::service::{AppProtocol, ServiceOrigin};
 use serde::{Deserialize, Serialize};
 
+use crate::discovery::address_owners::AddressOwners;
 use crate::limits;
 use crate::provider::Lookup;
 use crate::resolver::SrvRecord;
@@ -21,6 +22,7 @@ pub(crate) struct DiscoveryState {
     pub(crate) names: Arc<Names>,
     /// The registry file's `allowLoopback`, once it was read.
     pub(crate) allows_loopback: Option<bool>,
+    pub(crate) address_owners: Arc<AddressOwners>,
 }
 
 #[derive(Debug, Clone, Default)]

@@ -7,9 +7,10 @@ use rialto_control::compile::problems;
 use rialto_control::liveness::LivenessReport;
 use rialto_control::state::State;
 use rialto_control::status;
-use rialto_types::api::FederationStatus;
 use rialto_types::api::check::{CheckLevel as Level, CheckOutcome};
 use rialto_types::api::upgrade::Upgrade;
+use rialto_types::api::{FederationStatus, ObjectStatus};
+use rialto_types::error::Code;
 use rialto_types::id::Timestamp;
 use rialto_types::object::{Document, Kind};
 use rialto_types::resource::service::ServiceStatus;
@@ -54,7 +55,7 @@ pub struct CheckInput {
 pub struct StoredObjects {
     pub clusters: Vec<Document>,
     pub services: Vec<CheckedService>,
-    /// Routes, policies, exports, aliases and external services.
+    /// Routes, policies, exports, aliases, external services, and workspaces near their budget.
     pub rules: Vec<Document>,
     /// The outcomes about what clusters state, which no document shows.
     pub statements: Vec<CheckOutcome>,
@@ -91,9 +92,15 @@ impl StoredObjects {
             Some(CheckedService { name: name.to_string(), status })
         });
         let services = services.collect();
-        let rules = Kind::with_problem_status().flat_map(documents).collect();
+        let near_budget = documents(Kind::Workspace).into_iter().filter(has_budget_problem);
+        let rules = Kind::with_problem_status().flat_map(documents).chain(near_budget).collect();
         Self { clusters, services, rules, statements: statements::check_statements(state) }
     }
+}
+
+fn has_budget_problem(workspace: &Document) -> bool {
+    let status = text::parse_status::<ObjectStatus>(workspace);
+    status.is_some_and(|it| it.problems.iter().any(|problem| problem.code == Code::QuotaReached))
 }
 
 impl CheckInput {

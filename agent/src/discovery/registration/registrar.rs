@@ -5,6 +5,8 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use rialto_types::error::{Code, Problem};
+use rialto_types::finding::{Finding, FindingLevel};
+use rialto_types::format::Format;
 use rialto_types::id::ResourceName;
 use rialto_wire::digest::sha256;
 use tokio::sync::{Mutex, Notify, watch};
@@ -14,10 +16,11 @@ use crate::discovery::metrics::DiscoveryMetrics;
 use crate::discovery::registration::config::{REGISTRATION_SOURCE, RegistrationToken};
 use crate::discovery::registration::leases::{Leases, authorize};
 use crate::discovery::registration::request::{InstancePath, Registration, RegistrationOptions};
-use crate::discovery::state::{DiscoveryState, SourceState};
+use crate::discovery::state::{DiscoveryState, SourceState, summarize};
 use crate::discovery::store::StateFile;
 use crate::events::sleep_until;
 use crate::limits;
+use crate::link::LinkStatus;
 use crate::provider::address::{self, Loopback};
 
 pub(crate) struct Registrar {
@@ -31,6 +34,7 @@ pub(crate) struct Registrar {
     index: usize,
     state: watch::Sender<DiscoveryState>,
     file: StateFile,
+    link: watch::Receiver<LinkStatus>,
     pub(super) metrics: DiscoveryMetrics,
 }
 
@@ -40,6 +44,7 @@ impl Registrar {
         tokens: Vec<RegistrationToken>,
         state: watch::Sender<DiscoveryState>,
         file: StateFile,
+        link: watch::Receiver<LinkStatus>,
         metrics: DiscoveryMetrics,
     ) -> Self {
         let source: ResourceName = REGISTRATION_SOURCE.parse().expect("a label");
@@ -55,7 +60,7 @@ impl Registrar {
             state.sources.push(SourceState { services, ..Default::default() })
         });
         let (leases, changed) = (Mutex::new((leases, false)), Notify::new());
-        Self { tokens, leases, changed, source, index, state, file, metrics }
+        Self { tokens, leases, changed, source, index, state, file, link, metrics }
     }
 
     pub(super) async fn authenticate(
@@ -96,11 +101,49 @@ impl Registrar {
         })?;
         let mut guard = self.leases.lock().await;
         let registration = guard.0.admit(token, path, address, options)?;
+        let is_foreign = self.is_foreign(token, &registration);
+        if is_foreign && self.link.borrow().agreed >= Format::NINTH {
+            let text = format!("the registry file lists {address} in another namespace");
+            let hint = "use another port, or a token that also covers that namespace";
+            return Err(Problem::new(Code::Forbidden, text).with_field("address").with_hint(hint));
+        }
+        if is_foreign {
+            self.report_foreign(&guard.0);
+        }
         let is_changed = guard.0.insert(registration.clone(), Instant::now());
         if is_changed {
             tracing::info!(service = %path.service, %address, %peer, "registered");
         }
         self.commit(&mut guard, is_changed).await.map(|()| registration)
+    }
+
+    fn is_foreign(&self, token: &RegistrationToken, instance: &Registration) -> bool {
+        let (state, transport) = (self.state.borrow(), instance.protocol.transport());
+        state
+            .address_owners
+            .is_foreign(transport, instance.address, |it| token.namespaces.contains(it))
+    }
+
+    /// Names the instances that no token can renew once the upgrade is finished.
+    fn report_foreign(&self, leases: &Leases) {
+        let foreign = leases.registrations().filter(|it| {
+            self.tokens.iter().all(|token| {
+                !token.namespaces.contains(&it.service.namespace) || self.is_foreign(token, it)
+            })
+        });
+        let names: Vec<_> = foreign.map(|it| format!("{} of {}", it.address, it.service)).collect();
+        let findings = Vec::from_iter((!names.is_empty()).then(|| {
+            let text = format!(
+                "the registry file lists these in another namespace, so they expire once the \
+                 upgrade is finished: {}",
+                summarize(&names)
+            );
+            Finding::new("registrations", FindingLevel::Warning, text)
+                .with_fix("deregister them, or add that namespace to their token")
+        }));
+        self.state.send_if_modified(|state| {
+            std::mem::replace(&mut state.sources[self.index].findings, findings.clone()) != findings
+        });
     }
 
     /// An instance that is not registered is no error, so that the request can be repeated.
@@ -147,6 +190,7 @@ impl Registrar {
             let services = Some(Arc::new(leases.to_services(&self.source)));
             self.state.send_modify(|state| state.sources[self.index].services = services);
             self.metrics.instances.set(&self.source, leases.registrations().count());
+            self.report_foreign(leases);
             self.changed.notify_one();
             *is_unsaved = true;
         }

@@ -1,10 +1,19 @@
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use rialto_types::error::Code;
+use rialto_types::format::Format;
+use tokio::sync::watch;
 
 use super::config::RegistrationToken;
 use super::leases::{Leases, authorize};
+use super::registrar::Registrar;
 use super::request::{InstancePath, Registration};
+use crate::discovery::address_owners::AddressOwners;
+use crate::discovery::state::DiscoveryState;
+use crate::discovery::store::StateFile;
+use crate::link::LinkStatus;
+use crate::provider::static_file::document;
 
 fn token() -> RegistrationToken {
     serde_saphyr::from_str("{tokenFile: a, namespaces: [shop], instancesMax: 2}").expect("a token")
@@ -63,4 +72,30 @@ fn a_heartbeat_extends_the_ttl() {
     put(leases, "shop/web/81", "{}", after(20)).expect("renewed");
     assert_eq!(leases.expire(after(30)), [silent]);
     assert_eq!(leases.poll_timeout(), Some(after(50)));
+}
+
+#[tokio::test]
+async fn an_endpoint_of_another_namespace_is_reported_and_after_the_upgrade_refused() {
+    let file = "services:
+- {namespace: bank, name: ledger, ports: [{port: 80}], endpoints: [{address: 10.0.0.1}]}
+- {namespace: shop, name: cart, ports: [{port: 81}], endpoints: [{address: 10.0.0.1}]}";
+    let address_owners =
+        Arc::new(AddressOwners::of(&document::parse("file", file).expect("a registry")));
+    let state = watch::Sender::new(DiscoveryState { address_owners, ..Default::default() });
+    let (link, status) = watch::channel(LinkStatus::default());
+    let directory = tempfile::tempdir().expect("a directory");
+    let stored = StateFile::new(directory.path(), "registrations");
+    let registrar =
+        Registrar::new(vec![token()], state.clone(), stored, status, Default::default());
+    let register = async |port: u16| {
+        let path =
+            InstancePath::parse(&format!("/v1/registrations/shop/web/{port}")).expect("a path");
+        let (token, options) = (token(), serde_json::from_str("{}").expect("options"));
+        let registered = registrar.register(&token, &path, [10, 0, 0, 1].into(), &options).await;
+        registered.map(drop).map_err(|problem| problem.code)
+    };
+    assert_eq!(register(80).await, Ok(()));
+    assert!(state.borrow().sources[0].findings[0].text.ends_with("10.0.0.1:80 of shop/web"));
+    link.send_modify(|link| link.agreed = Format::NINTH);
+    assert_eq!([register(80).await, register(81).await], [Err(Code::Forbidden), Ok(())]);
 }

@@ -113,7 +113,7 @@ fn check_fault_injection(objects: &[Document], now: Timestamp) -> Vec<CheckOutco
 
 /// Warns about failover policies that are overridden by a traffic split between clusters.
 fn check_cluster_splits(objects: &[Document]) -> Vec<CheckOutcome> {
-    let routes = objects.iter().filter_map(|it| Some((it, it.clone().into_resource().ok()?)));
+    let routes = objects.iter().filter_map(|it| Some((it, it.to_stored_resource().ok()?)));
     let mut splits: BTreeMap<ServiceName, &Document> = BTreeMap::new();
     for (document, route) in routes {
         let Some(namespace) = &document.metadata.namespace else { continue };

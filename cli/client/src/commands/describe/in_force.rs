@@ -47,8 +47,7 @@ pub(super) fn render_defaults(related: &[Document], style: Style) -> String {
          {first}, at most {max_percent} % of the endpoints"
     );
     let balancing = format!("{algorithm:?}; a recovered cluster ramps up over {failback}");
-    let budget =
-        format!("{percent} % of the requests, {burst} at once, shared with other services");
+    let budget = format!("{percent} % of the requests, {burst} at once");
     let parts = [("balancing", balancing), ("ejection", ejection), ("retryBudget", budget)];
     let mut lines: Vec<_> = parts.into_iter().filter(|(part, _)| is_unset(part)).collect();
     let off = ["breaker", "limits", "capacity", "adaptive", "importance", "fallback", "faults"];
