@@ -18,6 +18,8 @@ pub(crate) const REST_WATCHES_MAX: usize = 1_000;
 pub(crate) const REST_WATCHES_RESERVED: usize = 100;
 /// Those of one workspace, tenant or cluster: a few browser tabs for each of fifty people.
 pub(crate) const SCOPE_WATCHES_MAX: usize = 200;
+/// The time between two of their batches, so that all have a change within a second.
+pub(crate) const SCOPE_WATCH_TURN: Duration = Duration::from_millis(5);
 
 // web UI
 

@@ -51,7 +51,7 @@ struct WatchCursor {
     /// The rest of the list. Boxed, so that a waiting watch stays small.
     listing: Option<Box<(ListPages, Option<StatusBuilder>)>>,
     has_started: bool,
-    _permit: WatchPermit,
+    permit: WatchPermit,
 }
 
 /// The objects that one watch shows.
@@ -94,7 +94,7 @@ impl Watches {
     ) -> ApiResult<BoxStream<'static, WatchBatch>> {
         // Boxed, because the stream moves it for every batch.
         let cursor = Box::new(WatchCursor {
-            _permit: self.node.acquire_watch(&user)?,
+            permit: self.node.acquire_watch(&user)?,
             node: self.node.clone(),
             cache: self.cache.clone(),
             revisions: self.revisions.clone(),
@@ -120,6 +120,9 @@ impl WatchCursor {
         if std::mem::replace(&mut self.has_started, true) {
             let sent = self.sent_revision;
             self.revisions.wait_for(|applied| Some(*applied) > sent).await.ok()?;
+            if let Some(turn) = self.permit.take_turn(std::time::Instant::now()) {
+                tokio::time::sleep_until(turn.into()).await;
+            }
         }
         match self.next_cached() {
             Some(batch) => Some(batch),

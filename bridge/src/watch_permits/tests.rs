@@ -21,3 +21,12 @@ fn teams_leave_watches_for_each_other_and_for_administrators() {
     drop((first, others));
     assert_eq!(permits.open(), 0);
 }
+
+#[test]
+fn a_watch_waits_only_for_those_of_its_own_team() {
+    let (permits, now) = (WatchPermits::default(), Instant::now());
+    let scopes = ["workspace:a", "workspace:a", "workspace:b", "federation", "federation"];
+    let open = scopes.map(|scope| permits.acquire(&user(scope)).expect("room"));
+    let turns = open.each_ref().map(|permit| permit.take_turn(now));
+    assert_eq!(turns, [None, Some(now + limits::SCOPE_WATCH_TURN), None, None, None]);
+}
