@@ -48,18 +48,19 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     let (client, printer) = arguments.api.client_and_printer()?;
     let change = &arguments.options;
     let options = change.write_options();
-    let RevertResult { entry, gains, .. } = match target {
+    let result = match target {
         RevertTarget::To(to) => client.revert(to, &options).await?,
         RevertTarget::Only(revision) => client.undo(revision, &options).await?,
     };
-    print_gains(&gains);
+    let RevertResult { entry, gains, .. } = &result;
+    print_gains(gains);
     let text = if printer.format == OutputFormat::Name {
         format!("{}\n", entry.revision)
     } else {
-        history::render_diffs(&entry, printer.style)? + &summary(&entry, target, change.dry_run)
+        history::render_diffs(entry, printer.style)? + &summary(entry, target, change.dry_run)
     };
     let revision = (!change.dry_run).then_some(entry.revision);
-    converge::finish_change(&client, &printer, &change.wait, (&entry, revision), text).await
+    converge::finish_change(&client, &printer, &change.wait, (&result, revision), text).await
 }
 
 fn summary(entry: &HistoryEntry, target: RevertTarget, dry_run: bool) -> String {

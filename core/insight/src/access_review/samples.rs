@@ -109,15 +109,19 @@ impl<'a> CallSamples<'a> {
         audited(&self.rules.for_edges, self.rules.service)
     }
 
-    /// The access of unauthenticated clients, of the edge gateways that rules name, and of the
-    /// workloads in all but these namespaces.
+    /// The access of unauthenticated clients, of outside clients, and of the workloads
+    /// in all but these namespaces.
     pub(super) fn access_of_others(&mut self, except: &BTreeSet<Namespace>) -> AccessCell {
         let unnamed: Namespace = UNNAMED.parse().expect("a label");
         let named = self.examples.accounts.keys().filter(|namespace| !except.contains(*namespace));
         let mut callers = self.workloads(named.chain([&unnamed]));
-        let is_hidden = self.guardrails().is_some_and(|it| !it.exposure.is_empty());
-        let gateways =
-            if is_hidden { self.examples.all_gateways() } else { self.examples.gateways.clone() };
+        let edges_differ = !self.rules.is_exported()
+            || self.guardrails().is_some_and(|it| !it.exposure.is_empty());
+        let gateways = if edges_differ {
+            self.examples.all_gateways()
+        } else {
+            self.examples.gateways.clone()
+        };
         callers.extend(self.edges(&gateways));
         let clusters = self.examples.clusters.iter().cloned();
         callers.extend(clusters.map(|cluster| CallerInfo {
