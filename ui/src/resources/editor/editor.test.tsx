@@ -235,17 +235,13 @@ test('clearing the last weight removes the weights', async () => {
   await expectEdit('FailoverPolicy', { weights: { east: 9 } }, act, {});
 });
 
-const policy = (from: object, resourceVersion?: string): Document => ({
-  apiVersion: 'rialto.dev/v1alpha1',
-  kind: 'AccessPolicy',
-  metadata: { namespace: 'books', name: 'reviews', resourceVersion },
-  spec: {
-    targetRefs: [{ ...SERVICE_REF, name: 'reviews' }],
-    action: 'ALLOW',
-    rules: [{ from: [from], to: [{ methods: ['GET'] }] }],
-  },
-});
-const CLOSED = policy({ identities: ['spiffe://*/ns/books/sa/web'] }, '1.4');
+const allow = (from: object, resourceVersion?: string) =>
+  policy(
+    'AccessPolicy',
+    { action: 'ALLOW', rules: [{ from: [from], to: [{ methods: ['GET'] }] }] },
+    resourceVersion,
+  );
+const CLOSED = allow({ identities: ['spiffe://*/ns/books/sa/web'] }, '1.4');
 
 test.each([
   ['the last caller', () => press('Remove caller 1')],
@@ -268,5 +264,5 @@ test('everybody is an explicit choice, and the review says who gains access', as
   await press('Review…');
   await within(await screen.findByRole('dialog')).findByText('every caller');
   await press('Save');
-  await waitFor(() => expect(writes[0]?.body).toEqual(policy({ everybody: true })));
+  await waitFor(() => expect(writes[0]?.body).toEqual(allow({ everybody: true })));
 });
