@@ -95,20 +95,21 @@ impl Comparison<'_> {
         *work_left =
             work_left.checked_sub(factors.into_iter().try_fold(requests, usize::checked_mul)?)?;
         let requests = RequestClass::all(examples, &tokens);
-        let mut groups: BTreeMap<Gained<'_>, Vec<&CallerClass>> = BTreeMap::new();
+        let mut groups = BTreeMap::new();
         for class in &classes {
-            for gained in self.gained_by(class, &requests) {
-                groups.entry(gained).or_default().push(class);
+            for (gained, clusters) in self.gained_by(class, &requests) {
+                let gained: Vec<_> = gained.iter().map(|at| &requests[*at]).collect();
+                let group = groups.entry((requests::describe(&gained), clusters));
+                group.or_insert((gained[0], Vec::new())).1.push(class);
             }
         }
-        let gains = groups.iter().map(|((gained, clusters), classes)| {
-            let gained: Vec<&RequestClass<'_>> = gained.iter().map(|at| &requests[*at]).collect();
-            let decision = new.decide(&classes[0].example(clusters[0]), gained[0].example());
+        let gains = groups.iter().map(|((requests, clusters), (first, classes))| {
+            let decision = new.decide(&classes[0].example(clusters[0]), first.example());
             let bypass = new.bypass().filter(|_| !decision.allowed);
             AccessGain {
                 service: new.service.clone(),
                 callers: callers::describe(classes, may_read) + self.place(clusters).as_str(),
-                requests: requests::describe(&gained),
+                requests: requests.clone(),
                 reason: bypass.unwrap_or_else(|| decision.to_string()),
             }
         });
