@@ -35,7 +35,7 @@ async fn an_idle_state_is_hashed_once_under_the_index_that_it_has_reached() {
 
 #[test]
 fn the_hash_does_not_depend_on_where_a_node_restored_a_snapshot() {
-    let formats = ["1", "5", "7-upgraded", "8", "8-teams", "8-statements", "8-imports"];
+    let formats = ["1", "5", "7-upgraded", "8", "8-teams", "8-statements", "8-imports", "9"];
     let mut steps = 0;
     for format in formats {
         let dir = stored(&format!("format-{format}"));

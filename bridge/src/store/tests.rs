@@ -139,7 +139,8 @@ fn kept(format: &str) -> PathBuf {
 /// clusters' statements that agree, wait, are rejected or orphaned, with JWTs, weights and a shift
 /// over a stated route. Format 8, relay: a relay and an outbound-only gateway. Format 8, names:
 /// aliases, an external service, and a service with endpoint IPs and without failover. Format 8,
-/// imports: clusters that import on demand, with requests and an expiry.
+/// imports: clusters that import on demand, with requests and an expiry. Format 9: created by
+/// `9918583`; a Guardrail with `gateways`, a rule for everybody, a budget and a rollback.
 /// `history.json` is the history that the release reported.
 #[tokio::test]
 async fn data_from_earlier_releases_is_read_and_reencoded_identically() {
@@ -158,6 +159,7 @@ async fn data_from_earlier_releases_is_read_and_reencoded_identically() {
         ("format-8-relay", 1, 17),
         ("format-8-names", 1, 22),
         ("format-8-imports", 1, 30),
+        ("format-9", 1, 34),
     ];
     for (format, member, applied) in dirs {
         let dir = stored(format);

@@ -247,3 +247,14 @@ fn a_cache_with_a_session_secret_is_served() {
     assert!(rules("books/cart").iter().any(|rule| rule.session_secret.is_some()));
     assert_eq!(rules("books/reviews").len(), 3, "one each for HTTP, TCP and UDP");
 }
+
+#[test]
+fn a_cache_with_the_policies_of_an_unexported_service_is_served() {
+    let (_, AssembledSnapshot { snapshot, unreadable, .. }) = served("format-9");
+    assert_eq!(unreadable, Vec::<String>::new());
+    let web = &"alpha/web".parse().expect("a name");
+    assert!(snapshot.traffic.get(web).expect("a limit").covers_edges);
+    assert!(snapshot.access.contains_key(web) && !snapshot.services.contains_key(web));
+    assert!(snapshot.routes.values().any(|route| route.rules[0].rolled_back.is_some()));
+    assert!(snapshot.owners.is_some_and(|owners| !owners.guarded.is_empty()));
+}
