@@ -22,7 +22,7 @@ TEST_OPTIONS := $(if $(shell command -v promtool),\
 export KUBEBOX EAST WEST BRIDGE IMAGE KEEP METRICS_SERVER
 # For `make test-upgrade`.
 export FROM
-# For `make test-clients` and `make test-soak`.
+# For `make test-clients`, `make test-model` and `make test-soak`.
 export SEED RIALTO_RELEASED
 DURATION ?= 1h
 RUN_SUITE := PATH="$(VENV)/bin:$$PATH" tests/run.sh
@@ -47,7 +47,7 @@ UI_SOURCES := api/openapi.json ui/index.html ui/vite.config.ts \
   test-upgrade test-programs test-telemetry \
   test-clients test-clients-fast test-networks test-registries test-stateful \
   test-without-binary test-with-binary build-tests test-page-alone test-page-demo \
-  test-soak simulate test-api test-sso test-sso-debug \
+  test-model test-soak simulate test-api test-sso test-sso-debug \
   test-throughput test-overload test-rust test-page bench bench-page bench-access bench-budget \
   bench-kubernetes bench-routes bench-scale screenshots check build ui \
   check-format check-dependencies check-rust check-page check-scripts page dist test-release test-deb \
@@ -122,6 +122,9 @@ test-registries: setup-test setup-python $(BUILD_UNLESS_GIVEN) ## test fleets wi
 test-stateful: setup-test setup-python $(BUILD_UNLESS_GIVEN) ## test Kafka and Redis Cluster from a cluster that has no route to them; needs a JDK and Maven
 	@$(call install,redis-server)
 	RIALTO=$(RIALTO) $(RUN_SUITE) stateful $(ARGS)
+
+test-model: setup-test setup-python $(BUILD_UNLESS_GIVEN) ## compare generated changes and calls with a model of the manual: SEED=1 DURATION=1h
+	RIALTO=$(RIALTO) $(RUN_SUITE) model --duration $(DURATION) $(ARGS)
 
 test-soak: setup-demo setup-python $(BUILD_UNLESS_GIVEN) ## run mixed load on the demo, with changes and restarts: DURATION=1h; needs Go
 	RIALTO=$(RIALTO) $(RUN_SUITE) soak $(DURATION)

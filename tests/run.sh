@@ -5,7 +5,8 @@
 #   run.sh clients [PYTEST ARGUMENT...]   the differential suite
 #   run.sh networks [PYTEST ARGUMENT...]  sites behind NAT and a proxy
 #   run.sh stateful [PYTEST ARGUMENT...]  Kafka and Redis Cluster in such a site
-#   run.sh fast [PYTEST ARGUMENT...]      the gate's part of both, and the tests in manual/ and runner/
+#   run.sh fast [PYTEST ARGUMENT...]      the gate's part of these, and manual/, model/ and runner/
+#   run.sh model [ARGUMENT...]            see model/__main__.py
 #   run.sh soak [ARGUMENT...]             see soak.py
 set -euo pipefail
 suite=$1
@@ -30,7 +31,7 @@ download_libraries() {
   fi
 }
 
-if command -v go >/dev/null; then
+if [ "$suite" != model ] && command -v go >/dev/null; then
   go build -C programs/go -buildvcs=false -o "$PROGRAMS/go" .
 fi
 if [ "$suite" = soak ]; then
@@ -38,8 +39,12 @@ if [ "$suite" = soak ]; then
   exit
 fi
 
-if [ "$suite" = fast ]; then
-  set -- -m 'not slow' -o 'testpaths=clients manual networks runner' "$@"
+module=pytest
+if [ "$suite" = model ]; then
+  module=model
+  set -- --results "$cache/model" "$@"
+elif [ "$suite" = fast ]; then
+  set -- -m 'not slow' -o 'testpaths=clients manual model networks runner' "$@"
 elif [ "$suite" = networks ]; then
   set -- -o testpaths=networks -rP "$@"
 elif [ "$suite" = stateful ]; then
@@ -57,4 +62,4 @@ fi
 isolated=(unshare --net --pid --fork --kill-child --mount-proc)
 [ "$(id -u)" = 0 ] || isolated+=(--map-root-user)
 ulimit -n "$(ulimit -Hn)"
-"${isolated[@]}" bash -c 'ip link set lo up && python -m pytest "$@"; exit' pytest "$@"
+"${isolated[@]}" bash -c 'ip link set lo up && python -u -m "$0" "$@"; exit' "$module" "$@"

@@ -62,8 +62,11 @@ class Call:
         self.socket.settimeout(TIMEOUT)
         # A refusal may come as a reset at any moment.
         with contextlib.suppress(ConnectionError):
-            self.socket.connect(address)
+            self.connect(address)
             self.socket.sendall(self.opening(complete))
+
+    def connect(self, address: Address) -> None:
+        self.socket.connect(address)
 
     def opening(self, complete: bool) -> bytes:
         protocol = self.protocol

@@ -10,7 +10,7 @@ TARGET = re.compile(r"^(test-[a-z0-9-]+|simulate|conformance[a-z-]*):.*## ", re.
 FUZZ_TARGET = re.compile(r'\(\s*"([\w-]+)",')
 FUZZ_SECONDS = "60"
 # The variable that sets a suite's length. It is part of the command, and so of the result.
-LENGTHS = {"test-soak": "DURATION", "simulate": "SEEDS"}
+LENGTHS = {"test-model": "DURATION", "test-soak": "DURATION", "simulate": "SEEDS"}
 
 
 @dataclass(frozen=True)

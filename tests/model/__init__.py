@@ -1,0 +1,1 @@
+"""Generated combinations of features against real processes; see docs/model-test.md."""

@@ -1,0 +1,169 @@
+"""What a call can be: its way in, protocol, caller and origin."""
+
+import functools
+import itertools
+from dataclasses import dataclass, replace
+from enum import Enum
+
+from clients import ways
+from clients.probes import Protocol
+
+
+class Way(Enum):
+    """The one list of ways in. mypy names each `match` that lacks a new one."""
+
+    NAME = "name"
+    ALIAS = "alias"
+    CLUSTER_LOCAL = "cluster-local"
+    ENDPOINT_IP = "endpoint-ip"
+    EXTERNAL = "external"
+    EDGE_SERVICE = "edge-service"
+    EDGE_IMPORT = "edge-import"
+    ROUTE = "route"
+    MIRROR = "mirror"
+    FALLBACK = "fallback"
+
+
+# The caller dials another service, the front, which leads to the target.
+INDIRECT = (Way.ROUTE, Way.MIRROR, Way.FALLBACK)
+
+# All targets are in HOME. RELAYED reaches it only through AWAY.
+HOME, AWAY, RELAYED = CLUSTERS = ("home", "away", "by-relay")
+GATEWAYS = {HOME: "shop/public", AWAY: "bank/portal"}
+
+ORDINARY = ("shop/web", "bank/ledger")
+HEADLESS, EXTERNAL = "shop/db", "bank/partner"
+TARGETS = (*ORDINARY, HEADLESS, EXTERNAL)
+# An exported service without endpoints.
+VACANT = "shop/vacant"
+
+NAMESPACES = ("shop", "cart", "bank")
+# A workload of each namespace, one that its agent does not know, and a client of an edge.
+UNKNOWN, OUTSIDE = "unknown", "outside"
+CALLERS = (*NAMESPACES, UNKNOWN, OUTSIDE)
+
+PORTS = {"http": 910, "http2": 911, "grpc": 912, "tcp": 913, "udp": 914}
+PROTOCOLS = {it.name: it for it in ways.PROTOCOLS[:6]} | {
+    "https": Protocol("https", "http", "http1", "GET")
+}
+PATHS = ("/public/a", "/admin/a")
+
+
+def namespace_of(name: str) -> str:
+    return name.split("/")[0]
+
+
+def name_of(name: str) -> str:
+    return name.split("/")[-1]
+
+
+def front_of(way: Way, target: str) -> str:
+    return f"{namespace_of(target)}/{way.value}-to-{name_of(target)}"
+
+
+def hostname_of(target: str) -> str:
+    return f"{name_of(target)}.example.com"
+
+
+def endpoint_of(target: str) -> str:
+    return f"203.0.113.{TARGETS.index(target) + 1}"
+
+
+@dataclass(frozen=True)
+class Probe:
+    """A call that a walk repeats after every step."""
+
+    target: str
+    way: Way
+    protocol: str
+    caller: str
+    origin: str
+    path: str = PATHS[0]
+    has_jwt: bool = False
+
+    def __str__(self) -> str:
+        words = [self.target, self.way.value, self.protocol, f"{self.caller}@{self.origin}"]
+        return " ".join([*words, self.path] + ["jwt"] * self.has_jwt)
+
+    @staticmethod
+    def parse(text: str) -> "Probe":
+        target, way, protocol, caller, origin, path, *rest = text.replace("@", " ").split()
+        probe = Probe(target, Way(way), protocol, caller, origin)
+        if probe not in PROBES or rest not in ([], ["jwt"]):
+            raise ValueError("there is no such call")
+        return replace(probe, path=path, has_jwt=bool(rest))
+
+    @functools.cached_property
+    def request(self) -> Protocol:
+        return replace(PROTOCOLS[self.protocol], path=self.path)
+
+    @property
+    def dialled(self) -> str:
+        return front_of(self.way, self.target) if self.way in INDIRECT else self.target
+
+    @property
+    def namespace(self) -> str | None:
+        if self.caller == OUTSIDE:
+            return namespace_of(GATEWAYS[self.origin])
+        return None if self.caller == UNKNOWN else self.caller
+
+    @property
+    def identity(self) -> str | None:
+        prefix = f"spiffe://{self.origin}.rialto/ns/{self.namespace}"
+        if self.caller == OUTSIDE:
+            return f"{prefix}/gateway/{name_of(GATEWAYS[self.origin])}"
+        return None if self.caller == UNKNOWN else f"{prefix}/sa/client"
+
+    @property
+    def bypasses_gateways(self) -> bool:
+        return self.way is Way.ENDPOINT_IP and self.origin == HOME
+
+    @property
+    def is_counted(self) -> bool:
+        """Whether the statistics have it soon; a UDP flow counts only when it has expired."""
+        return not self.bypasses_gateways and self.protocol != "udp" and self.way is not Way.MIRROR
+
+    def is_possible(self) -> bool:
+        is_outside = self.caller == OUTSIDE
+        if self.origin not in GATEWAYS if is_outside else self.protocol == "https":
+            return False
+        is_ordinary = self.target in ORDINARY
+        match self.way:
+            case Way.NAME | Way.ALIAS | Way.CLUSTER_LOCAL:
+                return is_ordinary and not is_outside
+            case Way.ENDPOINT_IP:
+                return self.target == HEADLESS and not is_outside
+            case Way.EXTERNAL:
+                return self.target == EXTERNAL
+            case Way.EDGE_SERVICE:
+                return self.target != EXTERNAL and is_outside and self.origin == HOME
+            case Way.EDGE_IMPORT:
+                return is_ordinary and is_outside
+            case Way.ROUTE:
+                return is_ordinary
+            case Way.MIRROR:
+                return is_ordinary and self.request.wire in ("http1", "http2")
+            case Way.FALLBACK:
+                return is_ordinary and self.request.has_requests
+
+
+COMBINATIONS = itertools.product(TARGETS, Way, PROTOCOLS, CALLERS, CLUSTERS)
+PROBES = [it for it in itertools.starmap(Probe, COMBINATIONS) if it.is_possible()]
+
+
+@dataclass(frozen=True)
+class Disagreement:
+    # The rule that is broken. Shrinking keeps it, and a run groups by it.
+    rule: str
+    subject: Probe | str
+    detail: str = ""
+
+    @property
+    def kind(self) -> str:
+        if isinstance(self.subject, Probe) and self.subject.caller == OUTSIDE:
+            backend = "Service" if self.subject.way is Way.EDGE_SERVICE else "ServiceImport"
+            return f"{self.rule}, at an edge's {backend}"
+        return self.rule
+
+    def __str__(self) -> str:
+        return f"{self.rule}: {self.subject}: {' '.join(self.detail.split())[:700]}"
