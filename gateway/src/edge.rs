@@ -168,7 +168,11 @@ impl FrontendTable for EdgeView {
 
     fn routes_to(&self, wanted: &ServiceName) -> bool {
         let mut backends = self.router.table().rules.iter().flat_map(|rule| &rule.backends);
-        wanted.is_local() || backends.any(|it| matches!(&it.target, BackendTarget::Import { service, .. } if service == wanted))
+        wanted.is_local()
+            || backends.any(|backend| match &backend.target {
+                BackendTarget::Import { service, .. } => service == wanted,
+                BackendTarget::Local { .. } | BackendTarget::Invalid { .. } => false,
+            })
     }
 
     /// Listeners of one port share a socket, so only adding or removing a port opens or closes one.

@@ -54,10 +54,15 @@ struct LeaseObserver {
     holder: String,
     /// The version seen last, and since when.
     seen: Option<(String, Instant)>,
+    last_read: Option<Instant>,
 }
 
 impl LeaseObserver {
     fn handle_read(&mut self, lease: &Lease, now: Instant) -> LeaseAction {
+        // While the API server was away, the holder could not renew. It gets its time again.
+        if self.last_read.replace(now).is_some_and(|at| now - at > limits::KUBERNETES_LEASE_RENEW) {
+            self.seen = None;
+        }
         let version = &lease.metadata.resource_version;
         let since = match &self.seen {
             Some((seen, since)) if seen == version => *since,
@@ -93,7 +98,13 @@ impl Election {
         let all = format!("/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases");
         let path = format!("{all}/{name}");
         let name = name.to_owned();
-        Self { api, list_path: all, path, name, observer: LeaseObserver { holder, seen: None } }
+        Self {
+            api,
+            list_path: all,
+            path,
+            name,
+            observer: LeaseObserver { holder, seen: None, last_read: None },
+        }
     }
 
     /// Waits until the Lease is ours. Calls `standby` if another agent holds it.

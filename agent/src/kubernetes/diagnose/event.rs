@@ -10,7 +10,7 @@ use crate::kubernetes::object::event_manifest;
 pub(super) fn changed_findings<'a>(before: &[Finding], after: &'a [Finding]) -> Vec<&'a Finding> {
     let previous = |about: &str| before.iter().find(|finding| finding.about == about);
     let is_news = |finding: &&Finding| match finding.level {
-        FindingLevel::Failed | FindingLevel::Warning => previous(&finding.about) != Some(*finding),
+        FindingLevel::Failed | FindingLevel::Warning => !before.contains(finding),
         FindingLevel::Good => {
             previous(&finding.about).is_some_and(|previous| is_problem(previous.level))
         }

@@ -14,7 +14,7 @@ fn lease(version: &str, holder: Option<&str>) -> Lease {
 #[test]
 fn a_free_lease_or_our_own_is_acquired() {
     let now = Instant::now();
-    let mut watch = LeaseObserver { holder: "me".into(), seen: None };
+    let mut watch = LeaseObserver { holder: "me".into(), seen: None, last_read: None };
     for holder in [None, Some(""), Some("me")] {
         assert_eq!(watch.handle_read(&lease("1", holder), now), LeaseAction::Take, "{holder:?}");
     }
@@ -23,15 +23,17 @@ fn a_free_lease_or_our_own_is_acquired() {
 #[test]
 fn another_holders_lease_is_acquired_only_after_it_expires() {
     let start = Instant::now();
-    let mut watch = LeaseObserver { holder: "me".into(), seen: None };
+    let mut watch = LeaseObserver { holder: "me".into(), seen: None, last_read: None };
     let mut read = |version, after| {
         watch.handle_read(&lease(version, Some("other")), start + Duration::from_secs(after))
     };
-    assert_eq!(read("1", 0), LeaseAction::Wait, "it may have been renewed a moment ago");
-    assert_eq!(read("1", 14), LeaseAction::Wait);
-    assert_eq!(read("2", 16), LeaseAction::Wait, "it was renewed");
-    assert_eq!(read("2", 31), LeaseAction::Wait);
-    assert_eq!(read("2", 32), LeaseAction::Take);
+    // A renewal at 16 s starts the time again, and so does the end of an outage at 90 s.
+    for (version, seconds) in [("1", 0..=15), ("2", 16..=31), ("2", 90..=105)] {
+        for second in seconds {
+            assert_eq!(read(version, second), LeaseAction::Wait, "{second}");
+        }
+    }
+    assert_eq!(read("2", 106), LeaseAction::Take);
 }
 
 #[test]

@@ -1,12 +1,13 @@
 //! Keeps the cluster's statements current from watch updates. Pure.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rialto_control::statement_sync::status_without_agent;
-use rialto_types::finding::{Finding, FindingLevel};
+use rialto_types::finding::{Finding, FindingLevel, FindingOwner};
 use rialto_types::map::Map;
 use rialto_types::object::Kind;
 use rialto_types::resource::statement::ClusterStatements;
+use rialto_types::text::abbreviate;
 use serde_json::Value;
 
 use super::convert::{LiveObject, Observed, key_of};
@@ -121,18 +122,18 @@ impl StatementCache {
     }
 
     pub(super) fn findings(&self) -> Vec<Finding> {
-        if self.service_routes.is_empty() {
-            return Vec::new();
+        let mut by_namespace: BTreeMap<&str, Vec<String>> = BTreeMap::new();
+        for (kind, (namespace, name)) in &self.service_routes {
+            by_namespace.entry(namespace).or_default().push(format!("{kind} {namespace}/{name}"));
         }
-        let shown = self.service_routes.iter().take(limits::FINDING_ITEMS_MAX);
-        let mut names: Vec<String> =
-            shown.map(|(kind, (namespace, name))| format!("{kind} {namespace}/{name}")).collect();
-        if self.service_routes.len() > names.len() {
-            names.push(format!("and {} more", self.service_routes.len() - names.len()));
-        }
-        let text = format!("Rialto ignores routes whose parent is a Service: {}", names.join(", "));
         let fix = "to route calls through the federation, give the parent \
                    `group: multicluster.x-k8s.io` and `kind: ServiceImport`";
-        vec![Finding::new("route parents", FindingLevel::Warning, text).with_fix(fix)]
+        let findings = by_namespace.into_iter().map(|(namespace, names)| {
+            let names = abbreviate(&names, limits::FINDING_ITEMS_MAX);
+            let text = format!("Rialto ignores routes whose parent is a Service: {names}");
+            let finding = Finding::new("route parents", FindingLevel::Warning, text).with_fix(fix);
+            Finding { owner: namespace.parse().ok().map(FindingOwner::Namespace), ..finding }
+        });
+        findings.take(limits::FAILING_SERVICES_SHOWN_MAX).collect()
     }
 }
