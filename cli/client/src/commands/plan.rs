@@ -73,7 +73,7 @@ enum FailOn {
     /// Calls would be denied or fail, a capacity would be exceeded, a service would lose its last
     /// cluster, or the prediction is incomplete
     Disruption,
-    /// Also a caller that gains access, a warning about an object, or missing traffic or health data
+    /// Also a gain of access, a warning about an object, or missing traffic or health data
     Warning,
 }
 

@@ -63,12 +63,15 @@ fn create_token(fixture: &mut StateFixture, name: &str, ttl: Duration) -> Revisi
     fixture.apply(Action::CreateApiToken { name: parse(name), spec }).revision
 }
 
-/// The services are headless, because 2,000 virtual IPs in 50 clusters take long to allocate.
+/// Only the first five services have virtual IPs; 2,000 in 50 clusters take long to allocate.
 fn add_cluster(fixture: &mut StateFixture, name: &str, services: impl Iterator<Item = String>) {
     put(fixture, Kind::Cluster, name, json!({}));
-    let service = json!({ "ports": [port("http:80")], "exported": true, "headless": [] });
+    let service = |at: usize| {
+        let headless = (at >= 5).then(|| json!([]));
+        json!({ "ports": [port("http:80")], "exported": true, "headless": headless })
+    };
     let services: BTreeMap<_, _> =
-        services.map(|name| (parse(&name), from_json(service.clone()))).collect();
+        services.enumerate().map(|(at, name)| (parse(&name), from_json(service(at)))).collect();
     let action = Action::ApplyReport(Box::new(report(parse(name), None, 1, services)));
     fixture.apply(action).outcome.expect("accepted");
 }
