@@ -143,9 +143,10 @@ fn guardrail_rules(guardrails: &AccessGuardrails) -> Vec<CallRule> {
         audit: false,
     };
     let isolating = guardrails.isolation.iter().map(|it| denies(&it.guardrail, ISOLATED));
-    let hiding = guardrails.exposure.iter().map(|it| {
-        denies(&it.guardrail, "outside clients of Gateways that its `gateways` do not list")
-    });
+    let hiding = guardrails
+        .exposure
+        .iter()
+        .map(|it| denies(&it.guardrail, "outside clients of Gateways that it does not admit"));
     let closing = guardrails.deny_by_default.iter();
     let closing = closing.map(|name| denies(name, "everybody whom no rule allows"));
     isolating.chain(hiding).chain(closing).collect()

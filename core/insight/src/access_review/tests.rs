@@ -63,15 +63,13 @@ fn create_token(fixture: &mut StateFixture, name: &str, ttl: Duration) -> Revisi
     fixture.apply(Action::CreateApiToken { name: parse(name), spec }).revision
 }
 
-/// Only the first five services have virtual IPs; 2,000 in 50 clusters take long to allocate.
+/// Most numbered clusters have headless services: 2,000 virtual IPs take long to allocate.
 fn add_cluster(fixture: &mut StateFixture, name: &str, services: impl Iterator<Item = String>) {
     put(fixture, Kind::Cluster, name, json!({}));
-    let service = |at: usize| {
-        let headless = (at >= 5).then(|| json!([]));
-        json!({ "ports": [port("http:80")], "exported": true, "headless": headless })
-    };
+    let headless = (name.starts_with("cluster-") && name != "cluster-0").then(|| json!([]));
+    let service = json!({ "ports": [port("http:80")], "exported": true, "headless": headless });
     let services: BTreeMap<_, _> =
-        services.enumerate().map(|(at, name)| (parse(&name), from_json(service(at)))).collect();
+        services.map(|name| (parse(&name), from_json(service.clone()))).collect();
     let action = Action::ApplyReport(Box::new(report(parse(name), None, 1, services)));
     fixture.apply(action).outcome.expect("accepted");
 }
@@ -502,7 +500,7 @@ fn reviews_follow_guardrails_and_namespace_patterns() {
     assert_eq!(row(&matrix, "books/reviews"), expected);
     let callers = reviewer.who_can_call(&parse("books/reviews"), None).expect("it exists");
     let reasons: Vec<&str> = callers.rules.iter().map(|rule| rule.reason.as_str()).collect();
-    assert_eq!(reasons, ["Guardrail tenants"]);
+    assert_eq!(reasons, ["Guardrail tenants"; 2], "other tenants, and outside clients");
     let whoami = Reviewer::new(&fixture.state, &lead).whoami();
     assert_eq!(whoami.grants[0].namespace_patterns, ["toys-*"]);
 }
