@@ -144,7 +144,7 @@ fn endpoints_at_the_gateways_own_listeners_are_loops() {
         let endpoints = targets.map(|target| rialto_types::local::LocalEndpoint {
             address: target.ip(),
             ports: [(80, target.port())].into(),
-            udp_ports: [(80, 81)].into(),
+            udp_ports: BTreeMap::new(),
             health: Default::default(),
             hostname: None,
         });
