@@ -4,6 +4,7 @@ import functools
 import socket
 import struct
 import time
+from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import replace
@@ -132,6 +133,8 @@ class Traffic:
         self.open: dict[Probe, ProbeCall] = {}
         # Tokens that must not arrive, however late.
         self.forbidden: list[tuple[Probe, bytes, Verdict]] = []
+        # Tokens since the last change, on new and on open calls. A late arrival counts too.
+        self.sent: defaultdict[tuple[Probe, str], list[bytes]] = defaultdict(list)
         self.excesses: list[Disagreement] = []
         # The verdicts under which each call has been made.
         self.verdicts: dict[Probe, set[Verdict]] = {it: set() for it in self.probes}
@@ -163,7 +166,9 @@ class Traffic:
             if not verdict.is_denial and " 429 " not in call.response:
                 self.excesses += self.limits.count(world, probe, arrived=arrived)
             if verdict is Verdict.SERVED:
-                if not arrived and self.limits.has_room(world, probe):
+                if not self.has_passed(probe, "new", call.token) and self.limits.has_room(
+                    world, probe
+                ):
                     found.append(Disagreement("an allowed call fails", probe, call.response))
             elif verdict is not Verdict.UNSPECIFIED:
                 if probe in settled:
@@ -171,6 +176,10 @@ class Traffic:
                 elif arrived:
                     found.append(Disagreement(f"a call {verdict.value} arrives", probe))
         return found
+
+    def has_passed(self, probe: Probe, kind: str, latest: bytes) -> bool:
+        self.sent[probe, kind].append(latest)
+        return any(has_arrived(probe, it) for it in self.sent[probe, kind])
 
     def violations(self) -> Iterator[Disagreement]:
         yield from self.excesses
@@ -194,6 +203,7 @@ class Traffic:
         self.release(probe for probe, it in calls.items() if not has_arrived(probe, it.token))
 
     def change(self, before: World, step: Step, after: World) -> None:
+        self.sent.clear()
         self.forbidden.clear()
         self.excesses.clear()
         self.limits.change(before, step, after)
@@ -212,7 +222,7 @@ class Traffic:
         await_arrival(tokens)
         for probe, verdict in verdicts.items():
             arrived = has_arrived(probe, tokens[probe])
-            if verdict is Verdict.SERVED and not arrived:
+            if verdict is Verdict.SERVED and not self.has_passed(probe, "open", tokens[probe]):
                 yield Disagreement("an allowed open call ends", probe)
             elif arrived and (
                 verdict.is_denial or verdict in (Verdict.UNEXPORTED, Verdict.NO_ENTRY)

@@ -20,6 +20,8 @@ from model.world import Step, World
 
 WRITES = ("apply", "delete", "revert")
 POLL_SECONDS = 0.7
+# However slow the machine is; some reports need several calls.
+ATTEMPTS_MIN = 8
 
 
 @dataclass(frozen=True)
@@ -149,7 +151,9 @@ class Walker:
         """The disagreements that every attempt finds until patience ends."""
         deadline = time.monotonic() + self.options.patience
         found = list(check())
-        while found and time.monotonic() < deadline:
+        attempts = 1
+        while found and (time.monotonic() < deadline or attempts < ATTEMPTS_MIN):
+            attempts += 1
             time.sleep(POLL_SECONDS)
             earlier = {(it.rule, it.subject) for it in found}
             found = [it for it in check() if (it.rule, it.subject) in earlier]
