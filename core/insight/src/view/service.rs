@@ -52,6 +52,9 @@ impl FederationView {
             None => Snapshot::default(),
         };
         let entry = snapshot.services.get(service);
+        // An edge applies the policies of a service that no cluster exports.
+        let local = (entry.is_none() && state.covers_edges())
+            .then(|| Compilation::new(state, &self.catalog.compiled).backend_snapshot(service));
         let subject = Ref::service(service);
         let of_service = |entry: &_| changes::touches(entry, &subject);
         let virtual_ips = status.virtual_ips.iter();
@@ -79,7 +82,7 @@ impl FederationView {
             faults: fault_lines(&snapshot, service, self.now),
             callers: self.callers(service, query),
             refusals: self.refusals(service, query),
-            access: access_view(&snapshot, service),
+            access: access_view(local.as_ref().unwrap_or(&snapshot), service),
             traffic: self.service_traffic(service, query),
             not_carried: status.not_carried.iter().map(ToString::to_string).collect(),
             conflicts: status.refusals().chain(status.conflicts.iter().cloned()).collect(),
