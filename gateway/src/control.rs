@@ -24,7 +24,6 @@ use rialto_types::api::{ExplainRequest, Explanation};
 use rialto_types::edge::{EdgeExplainRequest, EdgeExplanation, EdgeTable};
 use rialto_types::error::{Code, Problem};
 use rialto_types::finding::Finding;
-use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, Role, TrustDomain};
 use rialto_types::local::LocalTable;
 use rialto_types::quota::{Demands, QuotaShares};
@@ -251,6 +250,7 @@ struct GatewayControl {
 #[async_trait::async_trait]
 impl ConfigHandler for GatewayControl {
     async fn apply(&self, snapshot: Arc<Snapshot>) -> Result<(), HandlerError> {
+        self.safeguards.apply_snapshot(&snapshot);
         let anchors = read_anchors(&snapshot, &self.local_domain)?;
         let index = i64::try_from(snapshot.revision.index).unwrap_or(i64::MAX);
         self.anchors.send_replace(anchors);
@@ -330,10 +330,6 @@ impl ConfigHandler for GatewayControl {
 
     fn confirm_table(&self) {
         self.safeguards.confirm_table();
-    }
-
-    fn apply_agreed_format(&self, format: Format) {
-        self.safeguards.set_agreed_format(format);
     }
 
     fn findings(&self) -> Option<watch::Receiver<Vec<Finding>>> {

@@ -14,8 +14,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::format::Format;
 use crate::id::{
-    ClusterName, EndpointName, Hostname, Namespace, NamespacePattern, PortName, ResourceName,
-    Revision, ServiceName, TrustDomain,
+    ClusterName, EndpointName, Hostname, NamespacePattern, PortName, ResourceName, Revision,
+    ServiceName, TrustDomain,
 };
 use crate::local::LocalEndpoint;
 use crate::map::Map;
@@ -33,6 +33,7 @@ mod access;
 mod addresses;
 mod exposure;
 mod limit;
+mod names;
 mod owners;
 mod route;
 mod traffic;
@@ -41,6 +42,7 @@ pub use access::{AccessGuardrails, IsolationEntry};
 pub use addresses::{AssignedAddress, AssignedAddresses};
 pub use exposure::ExposureEntry;
 pub use limit::{LimitEntry, LimitKey};
+pub use names::NamesEntry;
 pub use owners::OwnersEntry;
 pub use route::{MirrorEntry, RolledBack, RouteEntry, RouteRule, SessionSecret, WeightedBackend};
 pub use traffic::{
@@ -89,24 +91,6 @@ pub struct ClusterEntry {
     pub relay: bool,
     #[serde(default)]
     pub region: Option<String>,
-}
-
-/// What the DNS proxy needs besides the services.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct NamesEntry {
-    pub cluster: ClusterName,
-    /// The namespaces that exist in this cluster; `None` means all.
-    pub namespaces: Option<Vec<Namespace>>,
-    #[serde(default, skip_serializing_if = "ImportSettings::is_default")]
-    pub imports: ImportSettings,
-}
-
-impl NamesEntry {
-    /// The entry of a cluster that imports every service of its namespaces.
-    pub fn new(cluster: ClusterName, namespaces: Option<Vec<Namespace>>) -> Self {
-        Self { cluster, namespaces, imports: ImportSettings::default() }
-    }
 }
 
 /// A service that at least one cluster exports.
@@ -374,8 +358,8 @@ impl SnapshotEntry {
             SnapshotEntry::Owners(entry) => entry.format(),
             SnapshotEntry::AccessAudit(_) | SnapshotEntry::Host(_) => Format::EIGHTH,
             SnapshotEntry::Import(entry) if entry.origin.is_some() => Format::EIGHTH,
-            SnapshotEntry::Names(entry) if !entry.imports.is_default() => Format::EIGHTH,
-            SnapshotEntry::Names(_) | SnapshotEntry::Import(_) => Format::FIRST,
+            SnapshotEntry::Names(entry) => entry.format(),
+            SnapshotEntry::Import(_) => Format::FIRST,
         }
     }
 
@@ -411,9 +395,7 @@ impl SnapshotEntry {
             SnapshotEntry::Import(entry) => {
                 Some(SnapshotEntry::Import(ImportEntry { origin: None, ..entry.clone() }))
             }
-            SnapshotEntry::Names(NamesEntry { cluster, namespaces, .. }) => {
-                Some(SnapshotEntry::Names(NamesEntry::new(cluster.clone(), namespaces.clone())))
-            }
+            SnapshotEntry::Names(entry) => Some(SnapshotEntry::Names(entry.for_reader(reader))),
             SnapshotEntry::AccessAudit(_) | SnapshotEntry::Host(_) => self.substitute(),
         }
     }

@@ -25,7 +25,6 @@ use rialto_types::api::{ExplainRequest, Explanation};
 use rialto_types::edge::{EdgeExplainRequest, EdgeExplanation, EdgeTable};
 use rialto_types::error::{Code, Problem};
 use rialto_types::finding::Finding;
-use rialto_types::format::Format;
 use rialto_types::local::LocalTable;
 use rialto_types::snapshot::Snapshot;
 use rialto_types::{quota, traffic};
@@ -98,7 +97,4 @@ pub trait ConfigHandler: Send + Sync + 'static {
 
     /// Called every few seconds while an agent keeps the applied local table current.
     fn confirm_table(&self) {}
-
-    /// Receives the format that the control plane stores, with each of its heartbeats.
-    fn apply_agreed_format(&self, _format: Format) {}
 }

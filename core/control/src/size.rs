@@ -2,22 +2,7 @@
 
 use serde::Serialize;
 
-/// The length of a value as JSON, without allocating it.
+/// The length of a value as JSON.
 pub(crate) fn json_bytes(value: &impl Serialize) -> usize {
-    let mut counter = ByteCounter(0);
-    serde_json::to_writer(&mut counter, value).expect("text keys only");
-    counter.0
-}
-
-struct ByteCounter(usize);
-
-impl std::io::Write for ByteCounter {
-    fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
-        self.0 += bytes.len();
-        Ok(bytes.len())
-    }
-
-    fn flush(&mut self) -> std::io::Result<()> {
-        Ok(())
-    }
+    serde_json::to_vec(value).expect("text keys only").len()
 }

@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use rialto_types::format::Format;
+use rialto_types::snapshot::Snapshot;
 use tokio::sync::watch;
 
 use crate::limits;
@@ -43,8 +43,9 @@ impl Safeguards {
         self.0.send_modify(|facts| facts.confirmed = Some(Instant::now()));
     }
 
-    pub(super) fn set_agreed_format(&self, format: Format) {
-        self.0.send_modify(|facts| facts.is_upgrading = format < Format::NINTH);
+    pub(super) fn apply_snapshot(&self, snapshot: &Snapshot) {
+        let is_upgrading = snapshot.names.as_ref().is_some_and(|names| !names.upgraded);
+        self.0.send_modify(|facts| facts.is_upgrading = is_upgrading);
     }
 
     /// Never returns.

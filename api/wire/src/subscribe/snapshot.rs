@@ -203,7 +203,6 @@ impl SnapshotSession<'_> {
                 Some(FromBridge::Heartbeat(heartbeat)) => {
                     takes_traffic = heartbeat.takes_traffic;
                     bridge_reads = heartbeat.format.into();
-                    self.receiver.apply_agreed_format(heartbeat.agreed_format.into());
                     self.handle_heartbeat(&heartbeat, assembly).await;
                 }
                 // An unknown message from a newer control plane.

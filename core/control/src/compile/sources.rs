@@ -19,7 +19,8 @@ use rialto_types::id::{ClusterName, EndpointName, Hostname, Revision, ServiceNam
 use rialto_types::map::Map;
 use rialto_types::resource::stateful::{ClusterPinning, EndpointAddresses};
 use rialto_types::snapshot::{
-    FailoverEntry, ImportEntry, NamesEntry, OwnersEntry, ServiceEntry, Snapshot, SnapshotEntry,
+    AccessEntry, FailoverEntry, ImportEntry, NamesEntry, OwnersEntry, ServiceEntry, Snapshot,
+    SnapshotEntry,
 };
 
 use super::{
@@ -287,12 +288,13 @@ impl Compilation {
         let mut sources: Vec<(Arc<str>, EntrySource)> = self.clusters.values().map(entry).collect();
         let namespaces = own.namespaces.map(<[_]>::to_vec);
         let imports = own.spec.imports.clone();
-        let names = NamesEntry { cluster: cluster.clone(), namespaces, imports };
+        let upgraded = self.state.covers_edges();
+        let names = NamesEntry { cluster: cluster.clone(), namespaces, imports, upgraded };
         let names = SnapshotEntry::Names(names);
         sources.push((names.name().into(), EntrySource::Entry(Arc::new(names))));
         let selected = self.selected(&own);
         let of_services = selected.iter().flat_map(|it| self.service_sources(&own, it, true));
-        let others = self.access.keys().chain(self.traffic.keys()).chain(self.access_audit.keys());
+        let others = self.access.keys().chain(self.state.holdings(cluster));
         let others = others.filter(|it| !selected.contains(it) && self.edges_need(&own, it));
         let others = others.collect::<BTreeSet<_>>().into_iter();
         let of_services =
@@ -369,6 +371,12 @@ impl Compilation {
             let source = named.map(|named| EntrySource::Entry(named.entry.clone()));
             (named.map_or_else(|| format!("{kind}/{name}").into(), |it| it.name.clone()), source)
         };
+        let mut access = of_kind("access", &self.access, has_policies);
+        // Such a cluster gets no policy ahead, so its edges wait to be told that there is none.
+        if has_policies && current.is_none() && own.spec.imports.is_on_demand() {
+            let open = || SnapshotEntry::Access(AccessEntry::new(name.clone(), Vec::new()));
+            access.1.get_or_insert_with(|| EntrySource::Entry(Arc::new(open())));
+        }
         // A fleet's agent writes no ServiceImports, and needs only origins, for publishing.
         let writes_imports = self.state.has_own_virtual_ips(cluster);
         let import = current.filter(|service| {
@@ -381,7 +389,7 @@ impl Compilation {
         [
             (current.map_or_else(new_name, |it| it.entry_name.clone()), service),
             of_kind("route", &self.routes, current.is_some()),
-            of_kind("access", &self.access, has_policies),
+            access,
             (format!("import/{name}").into(), import),
             of_kind("traffic", &self.traffic, has_policies),
             of_kind("audit", &self.access_audit, has_policies),

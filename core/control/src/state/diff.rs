@@ -150,6 +150,10 @@ impl State {
         self.clusters.get(cluster).is_some_and(|record| record.services.contains_key(service))
     }
 
+    pub(crate) fn holdings(&self, cluster: &ClusterName) -> impl Iterator<Item = &ServiceName> {
+        self.clusters.get(cluster).into_iter().flat_map(|record| record.services.keys())
+    }
+
     /// The services that a cluster has begun or ceased to report.
     pub(crate) fn changed_holdings(
         &self,

@@ -25,25 +25,22 @@ pub fn check_upgrade_effects(state: &State, traffic: &MetricsWindow) -> Vec<Chec
             .as_ref()
             .is_none_or(|it| it.requests == 0 || it.refused_per_second < it.requests_per_second)
     });
-    let mut upgraded = None;
+    let upgraded = &state.upgraded();
     let outcomes = served.filter_map(|((service, cluster, edge), _)| {
-        let upgraded = upgraded
-            .get_or_insert_with(|| Compilation::new(&state.upgraded(), &Compilation::default()));
         check_edge(upgraded, &service, &CallerInfo { identity: Some(edge), cluster, address: None })
     });
     outcomes.collect()
 }
 
 pub(super) fn check_edge(
-    upgraded: &Compilation,
+    upgraded: &State,
     service: &ServiceName,
     edge: &CallerInfo,
 ) -> Option<CheckOutcome> {
-    let snapshot = upgraded.backend_snapshot(service);
+    let snapshot = Compilation::compile_backend(upgraded, service);
     // Without a request, every rule that needs one counts against the caller.
     let decision = authorize(&snapshot, edge, &Operation { service, backend: service, http: None });
-    let gains_policies =
-        !upgraded.state().is_exported(service) && snapshot.access.contains_key(service);
+    let gains_policies = !upgraded.is_exported(service) && snapshot.access.contains_key(service);
     let has_limits = snapshot.traffic.get(service).is_some_and(|it| {
         it.limits.is_some()
             || it.breaker.is_some()

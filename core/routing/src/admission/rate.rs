@@ -231,9 +231,6 @@ pub fn bucket_key(limit: &LimitEntry, Call { caller, headers, .. }: &Call<'_>) -
     match each {
         // Unauthenticated callers in one cluster share a bucket.
         LimitKey::Identity => (&caller.identity, &caller.cluster).hash(&mut hasher),
-        LimitKey::Cluster | LimitKey::Workspace(_) if caller.is_edge() => {
-            caller.identity.hash(&mut hasher);
-        }
         LimitKey::Cluster => caller.cluster.hash(&mut hasher),
         LimitKey::Workspace(owners) => {
             let namespace = caller.identity.as_ref().and_then(namespace_of);
@@ -242,7 +239,8 @@ pub fn bucket_key(limit: &LimitEntry, Call { caller, headers, .. }: &Call<'_>) -
         LimitKey::Header(name) => headers.and_then(|it| it.value(name)).hash(&mut hasher),
         LimitKey::Endpoint => return for_others().into(),
     }
-    hasher.finish()
+    let is_outside = matches!(each, LimitKey::Cluster | LimitKey::Workspace(_)) && caller.is_edge();
+    hasher.finish() ^ u64::from(is_outside)
 }
 
 /// A limit in words, such as `5 requests in 1s per caller`.

@@ -7,7 +7,7 @@ use rialto_types::snapshot::{NamesEntry, Snapshot};
 pub(crate) fn service_message(snapshot: &Snapshot, service: &ServiceName) -> String {
     let unexported =
         format!("no cluster exports `{service}`; create a ServiceExport for it, or check the name");
-    let Some(NamesEntry { cluster, namespaces, imports }) = &snapshot.names else {
+    let Some(NamesEntry { cluster, namespaces, imports, .. }) = &snapshot.names else {
         return unexported;
     };
     let namespace = &service.namespace;

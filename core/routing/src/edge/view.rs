@@ -43,11 +43,12 @@ pub fn snapshot_view(snapshot: &Snapshot, edge: &EdgeTable, cluster: &ClusterNam
 }
 
 /// Whether a service lacks an access entry only because the snapshot is older than the service.
-fn awaits_policies(snapshot: &Snapshot, ServiceName { namespace, .. }: &ServiceName) -> bool {
-    let known = snapshot.names.as_ref().and_then(|names| names.namespaces.as_ref());
+fn awaits_policies(snapshot: &Snapshot, service: &ServiceName) -> bool {
+    let Some(names) = snapshot.names.as_ref().filter(|names| names.upgraded) else { return false };
     let mut guarded = snapshot.owners.iter().flat_map(|owners| &owners.guarded);
-    known.is_some_and(|known| !known.contains(namespace))
-        || guarded.any(|pattern| pattern.matches(namespace.as_str()))
+    names.namespaces.as_ref().is_some_and(|known| !known.contains(&service.namespace))
+        || (names.imports.is_on_demand() && !snapshot.services.contains_key(service))
+        || guarded.any(|pattern| pattern.matches(service.namespace.as_str()))
 }
 
 /// The local table with the endpoints of the edge's local Services under their local names.

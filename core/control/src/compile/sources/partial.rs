@@ -8,6 +8,7 @@ use rialto_types::resource::naming::HostEntry;
 use rialto_types::snapshot::{FallbackEntry, Snapshot, SnapshotEntry};
 
 use super::{Compilation, CompiledService, ServiceAddresses, service_entry};
+use crate::compile::{guardrail, traffic};
 use crate::state::State;
 
 impl Compilation {
@@ -47,6 +48,19 @@ impl Compilation {
         let mut entry = service_entry(&service, &ServiceAddresses::default());
         entry.headless = None;
         (!holders.is_empty()).then_some(SnapshotEntry::Service(entry))
+    }
+
+    /// Like [`Self::backend_snapshot`], without compiling any other service.
+    pub fn compile_backend(state: &State, name: &ServiceName) -> Snapshot {
+        let mut snapshot = Self::access_snapshot(state, name);
+        let own = traffic::compile(state, name, &mut Vec::new());
+        let limits =
+            guardrail::add_traffic(state, name, own).map(Box::new).map(SnapshotEntry::Traffic);
+        limits
+            .into_iter()
+            .chain(Self::backend_entry(state, name))
+            .for_each(|it| snapshot.insert(it));
+        snapshot
     }
 
     /// What an edge applies to a `Service` backend: the service's policies, but not its routes.

@@ -41,7 +41,7 @@ impl Compilation {
         self.state.covers_edges()
             && cluster.has_namespace(&service.namespace)
             && (self.state.is_held_by(service, cluster.name)
-                || (!self.services.contains_key(service) && has_policy()))
+                || (!cluster.spec.imports.is_on_demand() && has_policy()))
     }
 
     /// The exported services in the cluster's snapshot.

@@ -1,4 +1,3 @@
-use rialto_control::compile::Compilation;
 use rialto_control::liveness::LivenessReport;
 use rialto_control::testing::session::StateFixture;
 use rialto_routing::authorize::CallerInfo;
@@ -75,8 +74,7 @@ fn an_unfinished_upgrade_changes_no_entry_and_names_the_edges_that_it_will_refus
     ] {
         fixture.run(line);
     }
-    let before = Compilation::new(&fixture.state, &Compilation::default());
-    let upgraded = Compilation::new(&fixture.state.upgraded(), &before);
+    let upgraded = fixture.state.upgraded();
     let identity = Some(parse("spiffe://home.rialto/ns/shop/gateway/public"));
     let edge = CallerInfo { identity, cluster: parse("home"), address: None };
     let warning =

@@ -85,6 +85,15 @@ fn protection_holds_whether_a_service_is_exported_unexported_or_not_yet_reported
 }
 
 #[test]
+fn an_edge_waits_for_a_service_whose_policies_were_not_sent_ahead() {
+    let on_request = r#"put Cluster east {"imports": {"mode": "Requested"}}"#;
+    for before in [on_request, "report east 1.1 namespaces other"] {
+        assert!(!edge(&[before]).serves(OUTSIDER), "{before}");
+        assert!(edge(&[before, UNEXPORTED]).serves(OUTSIDER), "{before}");
+    }
+}
+
+#[test]
 fn only_listed_gateways_expose_a_service_also_through_an_older_gateway() {
     let callers = [WORKLOAD, OUTSIDER, "shop/gateway/other", "bank/gateway/public"];
     let named = r#"{"identities": ["spiffe://*/*", "spiffe://*/ns/shop/gateway/*",
