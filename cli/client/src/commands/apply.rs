@@ -68,9 +68,17 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     let found = documents::read(&paths, arguments.namespace.as_ref())?;
     let (client, printer) = arguments.api.client_and_printer()?;
     let mut results = WriteBatch::default();
+    let mut failed_protection = None;
     for found in &found {
         let key = found.resource.key();
         let origin = &found.origin;
+        if let Some((exit, failed)) =
+            failed_protection.as_ref().filter(|_| documents::exposes(key.kind))
+        {
+            let text = format!("{origin}: {key} is not applied; correct {failed} first");
+            results.record_failure(*exit, &text);
+            continue;
+        }
         let takes_over = arguments.take_over && STATED_KINDS.contains(&key.kind);
         let handover = takes_over.then_some(Handover::TakeOver);
         let options = WriteOptions { handover, ..arguments.options.write_options() };
@@ -86,6 +94,9 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
                 }
                 let text = format!("{origin}: {key}: {}", failure.render());
                 results.record_failure(failure.exit, &text);
+                if documents::protects(key.kind) {
+                    failed_protection = Some((failure.exit, key));
+                }
             }
         }
     }

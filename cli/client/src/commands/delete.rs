@@ -54,7 +54,14 @@ pub(super) async fn delete_all(
     let (client, printer) = api.client_and_printer()?;
     let mut results = WriteBatch::default();
     let write = WriteOptions { handover, ..options.write_options() };
+    let mut still_exposed = None;
     for key in keys {
+        if let Some((exit, export)) =
+            still_exposed.as_ref().filter(|_| documents::protects(key.kind))
+        {
+            results.record_failure(*exit, &format!("{key} is kept; delete {export} first"));
+            continue;
+        }
         match client.delete(&key, &write).await {
             Ok(written) => results.record(&printer, key, written, options.dry_run)?,
             Err(error) => {
@@ -67,6 +74,9 @@ pub(super) async fn delete_all(
                     text => format!("{key}: {text}"),
                 };
                 results.record_failure(failure.exit, &text);
+                if documents::exposes(key.kind) && failure.exit != Exit::NotFound {
+                    still_exposed = Some((failure.exit, key));
+                }
             }
         }
     }

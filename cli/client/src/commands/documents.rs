@@ -75,12 +75,23 @@ pub(crate) fn read(
         return Err(CliError::usage(format!("no resource in {}", given.join(", ")))
             .with_hint("a resource has `apiVersion`, `kind`, `metadata` and `spec`"));
     }
-    // Referenced kinds go first, so that the order of files cannot cause a rejection.
+    // Referenced kinds go first, so that the order of files cannot cause a rejection. A service is
+    // protected before it is exposed.
+    let exposes_any = found.iter().any(|found| exposes(found.resource.spec.kind()));
     found.sort_by_key(|found| {
         let kind = found.resource.spec.kind();
-        (!matches!(kind, Kind::Tenant | Kind::Role), kind)
+        let is_early = kind <= Kind::Workspace || (exposes_any && protects(kind));
+        (!matches!(kind, Kind::Tenant | Kind::Role), !is_early, kind)
     });
     Ok(found)
+}
+
+pub(super) fn exposes(kind: Kind) -> bool {
+    matches!(kind, Kind::ServiceExport | Kind::ExternalService)
+}
+
+pub(super) fn protects(kind: Kind) -> bool {
+    matches!(kind, Kind::AccessPolicy | Kind::Guardrail)
 }
 
 /// Expands directories to their YAML and JSON files, sorted by name; `-` is stdin.

@@ -58,10 +58,16 @@ impl State {
         &self,
         resource: &Resource,
     ) -> impl Iterator<Item = FieldError> {
+        // An AccessPolicy also protects a service that is not exported.
+        let needs_export = resource.spec.kind() != Kind::AccessPolicy || !self.covers_edges();
+        let why = move |reference: Reference| {
+            let exists = matches!(&reference, Reference::Service(it) if self.has_service(it));
+            if exists && !needs_export { None } else { self.why_dangling(reference) }
+        };
         // Formatting the fields' paths costs more than the lookups.
-        let has_any = resource.referenced().any(|it| self.why_dangling(it).is_some());
+        let has_any = resource.referenced().any(|it| why(it).is_some());
         has_any.then(|| resource.references()).into_iter().flatten().filter_map(
-            |(field, reference)| Some(FieldError { field, reason: self.why_dangling(reference)? }),
+            move |(field, reference)| Some(FieldError { field, reason: why(reference)? }),
         )
     }
 

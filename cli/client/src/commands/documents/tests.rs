@@ -243,3 +243,17 @@ fn excessive_nesting_is_reported() {
     let faults = thread.join().expect("no panic").expect_err("too deep");
     assert!(faults[0].contains("nested more than 64 levels"), "{faults:?}");
 }
+
+#[test]
+fn a_service_is_protected_before_it_is_exported() -> std::io::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let export = "{apiVersion: multicluster.x-k8s.io/v1beta1, kind: ServiceExport, \
+                  metadata: {namespace: books, name: a}, spec: {}}";
+    let guardrail = "{apiVersion: rialto.dev/v1alpha1, kind: Guardrail, metadata: {name: a}, \
+                     spec: {scope: federation, denyByDefault: true}}";
+    std::fs::write(dir.path().join("a.yaml"), [WORKSPACE, export, guardrail].join("\n---\n"))?;
+    let found = read(&[dir.path().to_path_buf()], None).expect("three resources");
+    let kinds: Vec<Kind> = found.iter().map(|found| found.resource.spec.kind()).collect();
+    assert_eq!(kinds, [Kind::Workspace, Kind::Guardrail, Kind::ServiceExport]);
+    Ok(())
+}
