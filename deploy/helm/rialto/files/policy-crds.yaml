@@ -162,6 +162,11 @@ spec:
                             minItems: 1
                             nullable: true
                             type: array
+                          everybody:
+                            description: >-
+                              Every caller, including unauthenticated clients and those of edge gateways. It
+                              must be the entry's only field.
+                            type: boolean
                           identities:
                             items:
                               description: >-
@@ -257,6 +262,12 @@ spec:
               rule: self.action != 'DENY' || (has(self.rules) && size(self.rules) > 0)
             - message: claims need jwt, which says whose tokens are trusted
               rule: has(self.jwt) || !has(self.rules) || self.rules.all(rule, !has(rule.claims))
+            - message: "a rule lost its last caller and would allow everybody; remove the rule, or write from: [{everybody: true}]"
+              rule: >-
+                self.action != 'ALLOW' || !has(self.rules) || !has(oldSelf.rules) ||
+                size(self.rules.filter(r, has(r.from))) >= size(oldSelf.rules.filter(r, has(r.from))) ||
+                size(self.rules.filter(r, !has(r.from))) <= size(oldSelf.rules.filter(r,
+                !has(r.from)))
           status:
             default:
               observedGeneration: -1
@@ -774,6 +785,11 @@ spec:
                             minItems: 1
                             nullable: true
                             type: array
+                          everybody:
+                            description: >-
+                              Every caller, including unauthenticated clients and those of edge gateways. It
+                              must be the entry's only field.
+                            type: boolean
                           identities:
                             items:
                               description: >-
@@ -852,6 +868,11 @@ spec:
                             minItems: 1
                             nullable: true
                             type: array
+                          everybody:
+                            description: >-
+                              Every caller, including unauthenticated clients and those of edge gateways. It
+                              must be the entry's only field.
+                            type: boolean
                           identities:
                             items:
                               description: >-
@@ -980,6 +1001,11 @@ spec:
                             minItems: 1
                             nullable: true
                             type: array
+                          everybody:
+                            description: >-
+                              Every caller, including unauthenticated clients and those of edge gateways. It
+                              must be the entry's only field.
+                            type: boolean
                           identities:
                             items:
                               description: >-

@@ -253,7 +253,7 @@ fn a_service_is_protected_before_it_is_exported() -> std::io::Result<()> {
                      spec: {scope: federation, denyByDefault: true}}";
     std::fs::write(dir.path().join("a.yaml"), [WORKSPACE, export, guardrail].join("\n---\n"))?;
     let found = read(&[dir.path().to_path_buf()], None).expect("three resources");
-    let kinds: Vec<Kind> = found.iter().map(|found| found.resource.spec.kind()).collect();
-    assert_eq!(kinds, [Kind::Workspace, Kind::Guardrail, Kind::ServiceExport]);
+    let kinds: Vec<_> = found.iter().map(|found| found.resource.spec.kind().as_str()).collect();
+    assert_eq!(kinds, ["Workspace", "Guardrail", "ServiceExport"]);
     Ok(())
 }
