@@ -184,7 +184,8 @@ impl TunnelPool {
                 entry.avoid_idle_siblings(connection.transport(), *idle_time);
                 self.inner.has_suspects.set(true);
             }
-            if !entry.draining && !entry.connections.iter().any(PeerConnection::is_usable) {
+            // Connections over one dead path time out one by one.
+            if !entry.draining && entry.has_only_suspects() {
                 entry.dial_deadline = Some(Instant::now() + limits::DIAL_WAIT_MAX);
                 entry.was_connected = true;
                 self.inner.has_suspects.set(true);

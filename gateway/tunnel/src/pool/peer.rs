@@ -47,8 +47,9 @@ impl PeerState {
 
     /// Until when a flow should wait for a connection to this peer.
     pub(super) fn wait_deadline(&self, now: Instant) -> Option<Instant> {
-        if self.address.is_none() || self.connections.iter().any(PeerConnection::is_usable) {
-            return None;
+        self.address.as_ref()?;
+        if self.connections.iter().any(PeerConnection::is_usable) {
+            return self.dial_deadline.filter(|until| now < *until && self.has_only_suspects());
         }
         if self.connections.iter().any(|entry| entry.connection.is_closed() || entry.is_borrowed())
         {
@@ -56,6 +57,11 @@ impl PeerState {
             return Some(now + limits::DIAL_WAIT_MAX);
         }
         self.dial_deadline.filter(|until| now < *until)
+    }
+
+    /// Also true if no connection is usable.
+    pub(super) fn has_only_suspects(&self) -> bool {
+        self.connections.iter().filter(|it| it.is_usable()).all(PeerConnection::is_suspect)
     }
 
     pub(super) fn add(&mut self, connection: PeerConnection) {

@@ -404,6 +404,28 @@ async fn a_peer_is_suspect_until_it_replies() {
 }
 
 #[tokio::test]
+async fn flows_wait_for_the_redial_while_the_remaining_connections_are_suspect() {
+    local(async |transport| {
+        for is_suspect in [false, true] {
+            let authority = Authority::new();
+            let mut east = Gateway::start(transport, &authority, "east", "e1");
+            let west = Gateway::start(transport, &authority, "west", "w1");
+            east.dial(&west);
+            east.up(2).await;
+            if is_suspect {
+                east.pool.mark_suspect(&west.id);
+            }
+            let first = east.pool.best_connection(&west.id).expect("connected");
+            let reason = ConnectionLost::IdleTimeout(Duration::from_secs(60));
+            east.pool.remove_connection(&west.id, &first, Some(&reason));
+            assert!(east.pool.is_connected(&west.id));
+            assert_eq!(east.pool.reconnect_deadline().is_some(), is_suspect);
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn a_bulk_flow_migrates_away_from_small_flows_without_loss_or_duplication() {
     local(async |transport| {
         let authority = Authority::new();
