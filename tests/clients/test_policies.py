@@ -60,6 +60,8 @@ class Limit:
     applies_to: Callable[[Protocol], bool]
     # Whether the limit is on calls that are open at once, instead of on their rate.
     is_concurrency: bool = False
+    # Whether an edge's clients have an allowance beside that of the workloads.
+    separates_outsiders: bool = False
 
 
 def has_requests(protocol: Protocol) -> bool:
@@ -81,7 +83,9 @@ HOURLY = {"requests": ALLOWANCE, "per": "1h"}
 LIMITS = {
     "rate-limit": Limit({"limits": [HOURLY]}, has_requests),
     "rate-limit-by-path": Limit({"limits": [HOURLY | {"paths": ["/admin/*"]}]}, has_requests),
-    "rate-limit-by-workspace": Limit({"limits": [HOURLY | {"each": "Workspace"}]}, has_requests),
+    "rate-limit-by-workspace": Limit(
+        {"limits": [HOURLY | {"each": "Workspace"}]}, has_requests, separates_outsiders=True
+    ),
     "connection-rate": Limit({"limits": [{"connections": ALLOWANCE, "per": "1h"}]}, is_tcp),
     "max-requests": Limit({"breaker": {"maxRequests": ALLOWANCE}}, is_plain_request, True),
     "max-connections": Limit({"breaker": {"maxConnections": ALLOWANCE}}, is_tcp, True),
@@ -210,6 +214,8 @@ def test_limit(ways: Ways, working: list[Way], name: str) -> None:
     chosen = [it for it in working if limit.applies_to(it.protocol) and it.caller != "local-edge"]
     # Local callers use the allowance up: some limits keep a part of it for them.
     first = [way for way in chosen if (way.caller, way.entry) == ("local", "name")]
+    if limit.separates_outsiders:
+        first += [way for way in chosen if (way.caller, way.entry) == ("remote-edge", "name")]
     with applied(ways, "TrafficPolicy", limit.spec, chosen), ExitStack() as stack:
         admitted = []
         for _ in range(ALLOWANCE + 1):
