@@ -32,6 +32,7 @@ mod owner;
 pub(crate) mod reflector;
 pub mod review;
 pub mod statements;
+pub(crate) mod successor;
 pub(crate) mod tunnel_ports;
 pub(crate) mod usage;
 

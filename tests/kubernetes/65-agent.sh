@@ -56,3 +56,21 @@ started_at=$(agent_log | time_of "agent is up")
 scale_details 2
 step "the agent keeps its identity through a forced upgrade, and hands over in $(
   echo "$started_at $stopped" | awk '{printf "%.2f s", $1 - $2}')"
+
+box=$(basename "$(dirname "$WEST")")
+if [ -e "/run/netns/$box" ]; then
+  are_ready "$WEST"
+  cut_off=$(active_agent)
+  of_pod() { k "$WEST" --namespace rialto get pod "$cut_off" -o "jsonpath={.status.$1}"; }
+  nsenter --net="/run/netns/$box" nft "add table ip deaf
+    add chain ip deaf in { type filter hook prerouting priority -400; }
+    add rule ip deaf in ip saddr $(of_pod podIP) tcp dport { 443, 6443 } drop"
+  at=$EPOCHREALTIME
+  until_has terminated of_pod 'containerStatuses[0].lastState'
+  step "an agent that alone lost the API server stops after $(since "$at")"
+  scale_details 3
+  nsenter --net="/run/netns/$box" nft delete table ip deaf
+  scale_details 2
+  are_ready "$WEST"
+  step "its standby reports the cluster's changes"
+fi

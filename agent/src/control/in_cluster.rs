@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Instant;
 
 use anyhow::Context;
 use futures::FutureExt;
 use rialto_types::finding::Finding;
 use rialto_types::id::{ClusterName, InstanceId, ServiceName};
+use rialto_types::local::LocalTable;
 use rialto_types::map::Map;
 use rialto_types::object::Key;
 use rialto_types::report::VirtualIps;
@@ -35,6 +37,7 @@ use crate::kubernetes::mcs::{self, Exports};
 use crate::kubernetes::review::TokenReviewer;
 use crate::kubernetes::statements::gateway_routes::{GatewayRouteStatuses, GatewayRoutes};
 use crate::kubernetes::statements::{StatementReader, StatusWriter};
+use crate::kubernetes::successor::wait_for_successor;
 use crate::kubernetes::tunnel_ports;
 use crate::kubernetes::usage::MetricsPoller;
 use crate::limits;
@@ -46,6 +49,7 @@ pub(super) struct InCluster {
     pub(super) api: KubeClient,
     config: KubernetesConfig,
     holder: String,
+    lease_renewed: watch::Sender<Instant>,
     pub(super) identity_secret: IdentitySecret,
     /// The cluster's ServiceExports, as the provider sees them.
     pub(super) exports: watch::Sender<Arc<Exports>>,
@@ -67,6 +71,7 @@ impl InCluster {
         Ok(Self {
             config: config.clone(),
             holder: config.lease_holder()?,
+            lease_renewed: watch::Sender::new(Instant::now()),
             exports: watch::Sender::default(),
             aliased: AliasedServices::default(),
             cluster_local_findings: watch::Sender::default(),
@@ -102,13 +107,27 @@ impl InCluster {
         dir: &IdentityDir,
         identity: &Identity,
     ) {
+        let renewed = self.lease_renewed.clone();
         tasks.spawn(async move {
-            let why = election.keep_renewed().await;
+            let why = election.keep_renewed(renewed).await;
             tracing::error!(why, "this agent must stop");
             "the Lease"
         });
         let keeping = self.identity_secret.clone().sync(dir.clone(), identity.clone());
         tasks.spawn(keeping.map(|()| "the identity Secret writer"));
+    }
+
+    pub(super) fn stop_when_replaced(
+        &self,
+        tasks: &mut JoinSet<&'static str>,
+        table: watch::Receiver<Option<Arc<LocalTable>>>,
+        port: u16,
+    ) {
+        let (renewed, namespace) = (self.lease_renewed.subscribe(), self.config.namespace.clone());
+        tasks.spawn(wait_for_successor(renewed, table, namespace, port).map(|successor| {
+            tracing::error!(%successor, "this agent cannot renew the Lease, and another one serves");
+            "the Lease"
+        }));
     }
 
     /// Hands the identity and the Lease over to the next agent.

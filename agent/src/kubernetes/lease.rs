@@ -12,6 +12,7 @@ use rialto_types::id::Timestamp;
 use rialto_wire::identity::now;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
+use tokio::sync::watch;
 
 use super::api::{BodyKind, Error, KubeClient};
 
@@ -146,11 +147,12 @@ impl Election {
 
     /// Renews the Lease until it is lost, then returns the reason. The caller must stop acting as
     /// the holder.
-    pub async fn keep_renewed(mut self) -> String {
+    pub async fn keep_renewed(mut self, renewed: watch::Sender<Instant>) -> String {
+        renewed.send_replace(Instant::now());
         loop {
             tokio::time::sleep(limits::KUBERNETES_LEASE_RENEW).await;
             match self.acquire_or_renew().await {
-                Ok(true) => {}
+                Ok(true) => renewed.send_modify(|at| *at = Instant::now()),
                 Ok(false) => return "another agent took the Lease".into(),
                 // While the API server is down, no other agent can take the Lease, and the state in
                 // memory stays valid. Stop only on seeing another holder.
