@@ -117,7 +117,7 @@ struct IngressListener {
     /// `None` for UDP, where the task owns the socket.
     socket: Option<Rc<TcpListener>>,
     task: AbortHandle,
-    _claim: Option<PortClaim>,
+    claim: Option<PortClaim>,
 }
 
 /// The original destination of a listener's connections.
@@ -161,10 +161,11 @@ impl IngressListeners {
             }
         };
         self.unserved = unserved;
+        let may_share = tables.snapshot.is_upgrading();
         self.open.retain(|address, listener| {
             let is_wanted = wanted.get(address).is_some_and(|(owner, port)| {
                 *owner == listener.target.owner && *port == listener.target.port
-            });
+            }) && (may_share || !listener.is_contested());
             if !is_wanted {
                 listener.close(&self.handlers);
             }
@@ -176,7 +177,7 @@ impl IngressListeners {
                 continue;
             }
             let claim = match tables.frontend {
-                Some(_) => PortClaim::acquire(listening, &owner.service),
+                Some(_) => PortClaim::acquire(listening, &owner.service, may_share),
                 None => Ok(None),
             };
             let target = ListenerTarget { address: listening.address.ip(), owner, port };
@@ -214,6 +215,12 @@ impl IngressListeners {
         own.find_loops(callable.map(|(name, endpoints)| (name, &**endpoints)))
     }
 
+    pub(crate) fn contested_ports(&self) -> impl Iterator<Item = Finding> {
+        let contested = self.open.iter().filter(|(_, listener)| listener.is_contested());
+        contested
+            .map(|(address, listener)| claim::warning(*address, &listener.target.owner.service))
+    }
+
     pub(crate) fn failed_ports(&self) -> BTreeSet<(Transport, u16)> {
         self.failed.keys().map(|it| (it.transport, it.address.port())).collect()
     }
@@ -246,6 +253,10 @@ impl IngressListeners {
 }
 
 impl IngressListener {
+    fn is_contested(&self) -> bool {
+        self.claim.as_ref().is_some_and(|claim| claim.is_contested)
+    }
+
     fn start(
         listen_address: ListenAddress,
         target: ListenerTarget,
@@ -257,7 +268,7 @@ impl IngressListener {
                 let socket = Rc::new(listen(listen_address.address)?);
                 let accepting = accept_loop(handlers.clone(), Rc::clone(&socket), target.clone());
                 let task = tokio::task::spawn_local(accepting).abort_handle();
-                Ok(Self { target, socket: Some(socket), task, _claim: claim })
+                Ok(Self { target, socket: Some(socket), task, claim })
             }
             Transport::Udp => {
                 let socket = bind_udp(listen_address.address)?;
@@ -266,7 +277,7 @@ impl IngressListener {
                 let host_address = handlers.host_address.clone();
                 let listener = UdpListener { socket, service, endpoint, port, host_address };
                 let task = (handlers.spawn_udp)(listener);
-                Ok(Self { target, socket: None, task, _claim: claim })
+                Ok(Self { target, socket: None, task, claim })
             }
         }
     }

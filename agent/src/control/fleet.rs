@@ -63,7 +63,7 @@ pub(super) fn start(
             };
             spawn(tasks, "a publisher", publisher.run());
         }
-        spawn(tasks, "the reader of a source", watcher.run(adapter.reader));
+        spawn(tasks, "the reader of a source", watcher.run(adapter.reader, link.clone()));
     }
     if let Some(registration) = config.discovery.registration.clone() {
         let address = registration.listen;

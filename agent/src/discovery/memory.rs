@@ -25,6 +25,9 @@ pub(super) struct KnownInstances {
     /// Whether a release that kept no `settled` stored this.
     #[serde(default = "is_from_older_release")]
     pub(super) is_unsettled: bool,
+    /// Until the upgrade is finished, an instance that names another namespace stays in service.
+    #[serde(default = "is_from_older_release")]
+    pub(super) is_upgrading: bool,
 }
 
 fn is_from_older_release() -> bool {

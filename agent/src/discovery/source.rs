@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use rialto_types::duration;
 use rialto_types::finding::{Finding, FindingLevel};
+use rialto_types::format::Format;
 use rialto_types::resource::service::ServiceOrigin;
 use rialto_wire::subscribe::Backoff;
 use tokio::sync::watch;
@@ -18,6 +19,7 @@ use crate::discovery::store::StateFile;
 use crate::discovery::translate::{translate, unmatched_settings};
 use crate::events::{send_if_changed, sleep_until};
 use crate::limits;
+use crate::link::LinkStatus;
 
 pub(crate) struct SourceWatcher {
     config: SourceConfig,
@@ -66,7 +68,11 @@ impl SourceWatcher {
     }
 
     /// Runs until dropped.
-    pub(crate) async fn run(mut self, mut reader: Box<dyn RegistryReader>) {
+    pub(crate) async fn run(
+        mut self,
+        mut reader: Box<dyn RegistryReader>,
+        mut link: watch::Receiver<LinkStatus>,
+    ) {
         let mut backoff = Backoff::default();
         let mut pause = Duration::ZERO;
         loop {
@@ -75,6 +81,10 @@ impl SourceWatcher {
             let read = loop {
                 tokio::select! {
                     read = &mut reading => break read,
+                    true = upgrade_finished(&mut link), if self.memory.known().is_upgrading => {
+                        self.memory.known_mut().is_upgrading = false;
+                        self.announce().await;
+                    }
                     () = sleep_until(self.memory.poll_timeout()) => {
                         self.memory.handle_timeout(Instant::now());
                         self.announce().await;
@@ -184,6 +194,10 @@ impl SourceWatcher {
         });
         [status].into_iter().chain(entries).chain(settings).collect()
     }
+}
+
+async fn upgrade_finished(link: &mut watch::Receiver<LinkStatus>) -> bool {
+    link.wait_for(|link| link.agreed >= Format::NINTH).await.is_ok()
 }
 
 fn check_size(listing: Listing) -> anyhow::Result<Listing> {

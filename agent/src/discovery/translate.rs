@@ -38,8 +38,14 @@ pub(super) fn translate(
         let settings = settings.unwrap_or(&default);
         let settled = known.settled.entry(original.clone()).or_default();
         let instances = instances.iter().collect();
-        let mut translator =
-            Translator { config, settings, instances, settled, problems: Vec::new() };
+        let mut translator = Translator {
+            config,
+            settings,
+            instances,
+            settled,
+            is_upgrading: known.is_upgrading,
+            problems: Vec::new(),
+        };
         if known.is_unsettled {
             translator.settle_by_majority();
         }
@@ -112,6 +118,7 @@ struct Translator<'a> {
     /// At least one, all of one service.
     instances: Vec<&'a Instance>,
     settled: &'a mut SettledMarks,
+    is_upgrading: bool,
     problems: Vec<String>,
 }
 
@@ -225,6 +232,11 @@ impl Translator<'_> {
         for instance in &self.instances {
             let text = || quote(instance.mark(NAMESPACE_KEY).map_or("", |it| it.trim()));
             problems.insert(match (own(instance), &chosen) {
+                (Some(own), Some(_)) if self.is_upgrading && own != chosen => format!(
+                    "instances whose `{NAMESPACE_KEY}` is {} get no calls after `rialto upgrade \
+                     finish`",
+                    text()
+                ),
                 (Some(None), _) => {
                     format!("`{NAMESPACE_KEY}` is {}, expected {NAMESPACES}", text())
                 }
@@ -242,7 +254,7 @@ impl Translator<'_> {
             });
         }
         self.problems.extend(problems);
-        self.instances.retain(|it| own(it).is_none_or(|own| own == chosen));
+        self.instances.retain(|it| self.is_upgrading || own(it).is_none_or(|own| own == chosen));
         let chosen = chosen?;
         let text = if chosen == config.namespace { "" } else { chosen.as_str() };
         self.settled.insert(NAMESPACE_KEY.into(), text.into());

@@ -451,6 +451,11 @@ pub enum Access {
 }
 
 impl Snapshot {
+    /// Whether refusals that earlier releases did not make must wait for `rialto upgrade finish`.
+    pub fn is_upgrading(&self) -> bool {
+        self.names.as_ref().is_some_and(|names| !names.upgraded)
+    }
+
     /// Builds the index; later entries of one name replace earlier ones.
     pub fn from_entries(
         revision: Revision,

@@ -44,8 +44,7 @@ impl Safeguards {
     }
 
     pub(super) fn apply_snapshot(&self, snapshot: &Snapshot) {
-        let is_upgrading = snapshot.names.as_ref().is_some_and(|names| !names.upgraded);
-        self.0.send_modify(|facts| facts.is_upgrading = is_upgrading);
+        self.0.send_modify(|facts| facts.is_upgrading = snapshot.is_upgrading());
     }
 
     /// Never returns.

@@ -9,6 +9,7 @@ use std::net::IpAddr;
 use std::os::linux::net::SocketAddrExt as _;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 
+use rialto_types::finding::{Finding, FindingLevel, FindingOwner};
 use rialto_types::id::ServiceName;
 use rialto_wire::digest::{hex, sha256};
 
@@ -16,13 +17,19 @@ use super::ListenAddress;
 
 #[derive(Debug)]
 pub(super) struct PortClaim {
-    _socket: UnixDatagram,
+    _socket: Option<UnixDatagram>,
+    /// Another Gateway has the port, and shares it until the upgrade is finished.
+    pub(super) is_contested: bool,
 }
 
 impl PortClaim {
     /// Claims before it looks, so that of two edges that start together at most one succeeds.
     /// Returns `None` in a sandbox without Unix sockets or `/proc/net`.
-    pub(super) fn acquire(at: ListenAddress, gateway: &ServiceName) -> io::Result<Option<Self>> {
+    pub(super) fn acquire(
+        at: ListenAddress,
+        gateway: &ServiceName,
+        may_share: bool,
+    ) -> io::Result<Option<Self>> {
         let own_ip = at.address.ip();
         let prefix = format!("rialto-edge/{:?}/{}/", at.transport, at.address.port());
         // A socket's name has at most 107 bytes.
@@ -39,10 +46,21 @@ impl PortClaim {
             ip.parse::<IpAddr>().ok().filter(|_| !rest.starts_with(&owner))
         });
         // A specific address beside a wildcard is no conflict: all of its clients reach it.
-        if others.any(|ip| ip == own_ip) {
+        let is_contested = others.any(|ip| ip == own_ip);
+        if is_contested && !may_share {
             let text = "an edge of another Gateway listens there; give each its own `addresses`";
             return Err(io::Error::new(io::ErrorKind::AddrInUse, text));
         }
-        Ok(Some(Self { _socket: socket }))
+        Ok(Some(Self { _socket: (!is_contested).then_some(socket), is_contested }))
     }
+}
+
+pub(super) fn warning(at: ListenAddress, gateway: &ServiceName) -> Finding {
+    let text = format!(
+        "Gateway {gateway} shares {at} and its clients with another Gateway, and cannot listen \
+         there after `rialto upgrade finish`"
+    );
+    Finding::new("listeners", FindingLevel::Warning, text)
+        .with_fix("give each Gateway its own port or `addresses`")
+        .with_owner(FindingOwner::Namespace(gateway.namespace.clone()))
 }

@@ -112,13 +112,16 @@ async fn only_edges_of_one_gateway_share_an_address() {
     let port = reserved.local_addr().expect("bound").port();
     let claim = |transport, host, gateway: &str| {
         let at = ListenAddress { transport, address: ([127, 0, 0, host], port).into() };
-        PortClaim::acquire(at, &gateway.parse().expect("a name"))
+        PortClaim::acquire(at, &gateway.parse().expect("a name"), false)
     };
     let first = claim(Transport::Tcp, 1, "shop/public").expect("free");
     claim(Transport::Tcp, 1, "shop/public").expect("its successor");
     claim(Transport::Tcp, 1, "shop/staff").expect_err("taken");
     claim(Transport::Tcp, 2, "shop/staff").expect("another address");
     claim(Transport::Udp, 1, "shop/staff").expect("another transport");
+    let at = ListenAddress { transport: Transport::Tcp, address: ([127, 0, 0, 1], port).into() };
+    let upgrading = PortClaim::acquire(at, &"shop/old".parse().expect("a name"), true);
+    assert!(upgrading.expect("shared during an upgrade").expect("a claim").is_contested);
     drop(first);
     claim(Transport::Tcp, 1, "shop/staff").expect("free again");
 }

@@ -119,6 +119,7 @@ impl Worker {
                 Some(frontend) => frontend.findings(&tables, &listeners.failed),
                 None => ingress::findings(&listeners.failed),
             };
+            findings.extend(listeners.contested_ports());
             findings.extend(self.shared.loops.findings(&tables));
             let unreported = rate::services_without_usage(&tables.snapshot, &tables.local);
             findings.extend(missing_load_finding(unreported));

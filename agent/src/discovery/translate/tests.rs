@@ -130,6 +130,21 @@ fn a_listing_of_an_earlier_release_keeps_the_namespace_of_its_majority() {
 }
 
 #[test]
+fn an_instance_of_another_namespace_is_left_out_only_after_the_upgrade() {
+    let config = "{name: consul, namespace: shop, otherNamespaces: [pay]}";
+    let config: SourceConfig = serde_saphyr::from_str(config).expect("a source");
+    let stored = "services: {a: {order: 0, port: 80}}\ninstances:
+- {service: a, port: 80}
+- {service: a, port: 81, metadata: {rialto-namespace: pay}}";
+    let mut known = serde_saphyr::from_str(stored).expect("a listing");
+    let (services, problems) = translate(&config, &mut known);
+    assert_eq!(services[0].endpoints.len(), 2);
+    assert!(problems.concat().contains("no calls after `rialto upgrade finish`"), "{problems:?}");
+    known.is_upgrading = false;
+    assert_eq!(translate(&config, &mut known).0[0].endpoints.len(), 1);
+}
+
+#[test]
 fn the_metadata_of_a_source_is_limited_and_exports_come_first() {
     let large = "x".repeat(60_000);
     let lines: Vec<String> = (0..20).map(|at| format!("a{at} 80 big={large}")).collect();
