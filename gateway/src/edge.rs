@@ -23,7 +23,7 @@ use prometheus_client::registry::Registry;
 use rialto_routing::choose::CallError;
 use rialto_routing::edge::{
     ClientLimiter, Destination, EdgeConnection, EdgeRouter, ListenerFaults, RouteLoss,
-    missing_imports,
+    dead_backends, missing_imports,
 };
 use rialto_routing::failure::refusal::Rejection;
 use rialto_types::edge::{BackendTarget, EdgeSettings, EdgeTable, ListenerProtocol};
@@ -32,7 +32,6 @@ use rialto_types::finding::{Finding, FindingLevel, FindingOwner};
 use rialto_types::id::{ClusterName, GatewayName, ServiceName, SpiffeId};
 use rialto_types::resource::cluster::trust_domain;
 use rialto_types::resource::service::Transport;
-use rialto_types::snapshot::Snapshot;
 use rialto_wire::identity;
 
 use crate::access_log::EdgeRecord;
@@ -211,7 +210,8 @@ impl EdgeView {
 
     /// Unbound ports, unusable certificates and missing ServiceImports. An agent on a machine knows
     /// none of them.
-    fn findings(&self, snapshot: &Snapshot, failed: &FailedListeners) -> Vec<Finding> {
+    fn findings(&self, tables: &Tables, failed: &FailedListeners) -> Vec<Finding> {
+        let Tables { snapshot, local, .. } = tables;
         let table = self.router.table();
         let unbound = failed.iter().take(limits::EDGE_FINDINGS_MAX).map(|(address, error)| {
             let gateway = &table.gateway;
@@ -233,7 +233,15 @@ impl EdgeView {
         let certificates = self.state.certificates.findings(identity::now());
         let owner = FindingOwner::Namespace(table.gateway.namespace.clone());
         let findings = unbound.chain(certificates).chain(missing.map(finding));
-        findings.map(|finding| finding.with_owner(owner.clone())).collect()
+        let dead = dead_backends(local, table).into_iter().take(limits::EDGE_FINDINGS_MAX);
+        let dead = dead.map(|service| {
+            let text =
+                format!("Gateway {} routes to it, and it has no healthy endpoint", table.gateway);
+            Finding::new(&format!("service {service}"), FindingLevel::Failed, text)
+                .with_fix("start its workloads; a ServiceImport as the backend would fail over")
+                .with_owner(FindingOwner::Service(service.clone()))
+        });
+        findings.map(|finding| finding.with_owner(owner.clone())).chain(dead).collect()
     }
 
     pub(crate) fn faults(&self, unbound_ports: BTreeSet<(Transport, u16)>) -> ListenerFaults {

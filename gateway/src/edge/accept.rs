@@ -39,7 +39,7 @@ impl Frontend for EdgeFrontend {
     }
 
     fn findings(&self, tables: &Tables, failed: &FailedListeners) -> Vec<Finding> {
-        EdgeView::find(tables).map_or_else(Vec::new, |it| it.findings(&tables.snapshot, failed))
+        EdgeView::find(tables).map_or_else(Vec::new, |it| it.findings(tables, failed))
     }
 }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use rialto_types::edge::{BackendTarget, EdgeTable};
 use rialto_types::id::{ClusterName, ServiceName};
-use rialto_types::local::LocalTable;
+use rialto_types::local::{EndpointHealth, LocalTable};
 use rialto_types::resource::service::{AppProtocol, ServicePort};
 use rialto_types::snapshot::{Access, AccessEntry, ServiceEntry, Snapshot, UdpServicePort};
 
@@ -78,6 +78,19 @@ pub fn missing_imports<'a>(
     });
     imports
         .filter(|(name, port)| !snapshot.services.get(*name).is_some_and(|it| has_port(it, *port)))
+        .collect()
+}
+
+/// The local Services that routes lead to, and that have no endpoint to call.
+pub fn dead_backends<'a>(local: &LocalTable, edge: &'a EdgeTable) -> BTreeSet<&'a ServiceName> {
+    let backends = edge.rules.iter().flat_map(|it| &it.backends).filter(|it| it.weight > 0);
+    let services = backends.filter_map(|backend| match &backend.target {
+        BackendTarget::Local { service, .. } => Some(service),
+        BackendTarget::Import { .. } | BackendTarget::Invalid { .. } => None,
+    });
+    let endpoints = |name| local.services.get(name).into_iter().flat_map(|all| all.iter());
+    services
+        .filter(|name| endpoints(*name).all(|it| it.health == EndpointHealth::Unhealthy))
         .collect()
 }
 
