@@ -48,7 +48,7 @@ pub fn federation(
     }
 }
 
-/// Counts the subscribers that serve `revision`, and lists unreachable gateways that may not.
+/// Counts the subscribers that serve `revision`, and lists unreachable gateways and edges.
 pub fn convergence(
     state: &State,
     liveness: &LivenessReport,
@@ -59,7 +59,7 @@ pub fn convergence(
     let mut convergence = liveness::convergence(effective, &liveness.subscribers, warnings);
     convergence.revision = revision;
     let behind = liveness.subscribers.iter().filter(|part| {
-        part.role == Role::Gateway
+        matches!(part.role, Role::Gateway | Role::Edge)
             && part.acked < Some(effective)
             && !convergence.missing.contains(part)
     });
