@@ -161,11 +161,7 @@ impl RunningAgent {
         let link = control.link.subscribe();
         let fleet = fleet::start(&mut tasks, config, &joined, &metrics, &cluster_findings, link)?;
         if let Some(kube) = in_cluster {
-            kube.stop_when_replaced(
-                &mut tasks,
-                outputs.table.subscribe(),
-                listeners.address.port(),
-            );
+            kube.stop_when_replaced(&mut tasks, outputs.table.subscribe(), config.listen.port());
             kube.start_diagnostics(&mut tasks, outputs.unaddressed.subscribe(), cluster_findings);
             let statuses = control.statement_statuses.subscribe();
             kube.start_statements(&mut tasks, control.statements.clone(), statuses);

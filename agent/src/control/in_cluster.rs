@@ -125,7 +125,7 @@ impl InCluster {
     ) {
         let (renewed, namespace) = (self.lease_renewed.subscribe(), self.config.namespace.clone());
         tasks.spawn(wait_for_successor(renewed, table, namespace, port).map(|successor| {
-            tracing::error!(%successor, "this agent cannot renew the Lease, and another one serves");
+            tracing::error!(%successor, "the Lease has expired, and another agent serves");
             "the Lease"
         }));
     }
