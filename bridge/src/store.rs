@@ -213,6 +213,7 @@ fn is_write(action: &Action) -> bool {
             | Action::TakeOver(_)
             | Action::Release { .. }
             | Action::Override(_)
+            | Action::Undo(_)
             | Action::Shift { .. }
             | Action::ShiftClusters { .. }
             | Action::ShiftService { .. }

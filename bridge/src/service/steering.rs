@@ -139,5 +139,5 @@ fn replace_route(state: &State, key: Key, route: Option<Resource>) -> ApiResult<
     let Some(route) = route else { return Ok(Action::Delete { key, precondition }) };
     // Validate it as if a user had sent it.
     let resource = route.to_document(None).into_resource()?;
-    Ok(state.rewrite_action(Put { resource, precondition, fresh_issuer: None }))
+    Ok(state.undo_action(Put { resource, precondition, fresh_issuer: None }))
 }

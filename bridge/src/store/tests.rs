@@ -141,6 +141,7 @@ fn kept(format: &str) -> PathBuf {
 /// aliases, an external service, and a service with endpoint IPs and without failover. Format 8,
 /// imports: clusters that import on demand, with requests and an expiry. Format 9: created by
 /// `9918583`; a Guardrail with `gateways`, a rule for everybody, a budget and a rollback.
+/// Format 9, undo: a change of weights that is taken back.
 /// `history.json` is the history that the release reported.
 #[tokio::test]
 async fn data_from_earlier_releases_is_read_and_reencoded_identically() {
@@ -160,6 +161,7 @@ async fn data_from_earlier_releases_is_read_and_reencoded_identically() {
         ("format-8-names", 1, 22),
         ("format-8-imports", 1, 30),
         ("format-9", 1, 34),
+        ("format-9-undo", 1, 17),
     ];
     for (format, member, applied) in dirs {
         let dir = stored(format);

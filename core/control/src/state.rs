@@ -25,6 +25,7 @@ use rialto_types::id::{
 use rialto_types::map::Map;
 use rialto_types::object::{Document, Key, Kind, Resource};
 use rialto_types::resource::owner::Owner;
+use rialto_types::snapshot::RolledBack;
 use serde::{Deserialize, Serialize};
 
 use crate::limits;
@@ -109,6 +110,8 @@ pub struct State {
     history: CowArc<HistoryLog>,
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     rollouts: Map<ServiceName, rollout::RolloutRecord>,
+    #[serde(default, skip_serializing_if = "Map::is_empty")]
+    rollbacks: Map<ServiceName, Vec<RolledBack>>,
     #[serde(default, skip_serializing_if = "is_none_ended")]
     ended: CowArc<RevokedSessions>,
     #[serde(default, skip_serializing_if = "has_no_actor")]
@@ -228,7 +231,12 @@ impl State {
                 warnings: vec![],
             };
         }
+        let is_rollback = self.agreed >= Format::NINTH && command.action.is_rollback();
+        let before_rollback = is_rollback.then(|| self.clone());
         let dispatched = checked.and_then(|()| self.dispatch(command.action, &entry.actor, at));
+        if let Some(before) = before_rollback {
+            self.record_rollback(&before, revision);
+        }
         let (outcome, warnings) = match dispatched {
             Ok(effect) if effect.is_change() => return self.commit(effect, entry, at),
             Ok(effect) => (Ok(effect.success), effect.warnings),
@@ -272,7 +280,7 @@ impl State {
             Action::Put(put) => self.put(*put, at),
             Action::Delete { key, precondition } => self.delete(&key, precondition, at),
             Action::TakeOver(put) => self.put_as(*put, OWNER, at),
-            Action::Override(put) => {
+            Action::Override(put) | Action::Undo(put) => {
                 let owner = self.owner_of(&put.resource.key());
                 self.put_as(*put, owner, at)
             }

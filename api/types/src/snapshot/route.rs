@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::duration;
 use crate::format::Format;
-use crate::id::{ClusterName, ServiceName, Timestamp};
+use crate::id::{ClusterName, Revision, ServiceName};
 use crate::resource::route::{
     self, HttpFilter, HttpMatch, HttpRetry, Patterns, SessionPersistence,
 };
@@ -59,18 +59,18 @@ pub struct RouteRule {
     /// Without it, sessions are placed by a hash of their key and move when endpoints are added.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session_secret: Option<SessionSecret>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub rolled_back: Option<Box<RolledBack>>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub rolled_back: Vec<RolledBack>,
 }
 
-/// The target of a rollout that was rolled back. It does not keep the sessions that it had then.
+/// A backend that a rollback took traffic from. It does not keep the sessions that it had then.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RolledBack {
     pub service: ServiceName,
     pub cluster: Option<ClusterName>,
-    /// Sessions that began later are not affected.
-    pub until: Timestamp,
+    /// The revision of its last rollback. A session's pin is valid for one value only.
+    pub revision: Revision,
 }
 
 /// The key with which all gateways of a federation encrypt and authenticate session tokens.
@@ -104,7 +104,7 @@ impl RouteRule {
             session_secret,
             rolled_back,
         } = self;
-        if rolled_back.is_some() {
+        if !rolled_back.is_empty() {
             return Format::NINTH;
         }
         if session_secret.is_some() {
@@ -132,7 +132,7 @@ impl RouteRule {
     /// Converts the rule for an older reader; `None` if the reader lacks this kind of route.
     pub(super) fn for_reader(mut self, reader: Format) -> Option<Self> {
         if reader < Format::NINTH {
-            self.rolled_back = None;
+            self.rolled_back.clear();
         }
         if reader < Format::EIGHTH {
             self.session_secret = None;

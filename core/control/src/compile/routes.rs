@@ -20,12 +20,9 @@ use rialto_types::resource::route::{
     BackendRef, Fraction, HttpFilter, HttpRouteSpec, HttpRule, ParentRef,
 };
 use rialto_types::resource::service::{AppProtocol, ServicePort};
-use rialto_types::snapshot::{
-    MirrorEntry, RolledBack, RouteEntry, RouteRule, SessionSecret, WeightedBackend,
-};
+use rialto_types::snapshot::{MirrorEntry, RouteEntry, RouteRule, SessionSecret, WeightedBackend};
 
 use super::{CompiledService, age_sort_key, oldest_first};
-use crate::limits;
 use crate::state::State;
 use crate::state::catalog::merge::Definition;
 
@@ -67,7 +64,7 @@ pub(super) fn compile(
     }
     for rule in rules.iter_mut().filter(|rule| rule.session.is_some()) {
         rule.session_secret = session_secret(state);
-        rule.rolled_back = rolled_back(state, service).map(Box::new);
+        rule.rolled_back = state.rolled_back(service, &rule.backends);
     }
     // The sort is stable, so the older route wins a tie.
     rules.sort_by_key(precedence);
@@ -84,16 +81,6 @@ pub(super) fn compile(
         }
     }
     has_route.then(|| RouteEntry { service: service.clone(), rules })
-}
-
-fn rolled_back(state: &State, service: &ServiceName) -> Option<RolledBack> {
-    let rollout = state.rollout(service).filter(|rollout| rollout.is_rolled_back())?;
-    Some(RolledBack {
-        service: rollout.to.service(&service.namespace),
-        cluster: rollout.to.cluster.clone(),
-        // Gateways date sessions by their own clocks, and learn of the rollback a little later.
-        until: rollout.since.plus(limits::CLOCK_SKEW_MAX),
-    })
 }
 
 /// `None` until the upgrade is finished, because older gateways would replace the session tokens

@@ -71,7 +71,7 @@ impl Permissions {
     ) -> Result<Action, Problem> {
         self.check_changes_something()?;
         let action = visible.plan_undo(revision)?;
-        if let Action::Put(put) = &action {
+        if let Action::Put(put) | Action::Undo(put) = &action {
             self.check_change(state, &put.resource.key(), Some(&put.resource))?;
         } else if let Action::Delete { key, .. } = &action {
             self.check_change(state, key, None)?;

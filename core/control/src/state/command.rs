@@ -182,6 +182,8 @@ pub enum Action {
     },
     /// A put by which a shift or a fault changes a stated object, which stays stated.
     Override(Box<Put>),
+    /// An override that takes an earlier change back, and so counts as a rollback.
+    Undo(Box<Put>),
     /// Adds an entry to the audit log for something that changes no object, such as a sign-in or a
     /// write that the user's roles do not allow.
     Audit {
@@ -246,6 +248,7 @@ impl Action {
     pub fn format(&self) -> Format {
         match self {
             Action::ApplyReport(report) => report.format(),
+            Action::Undo(put) => put.resource.format().max(Format::NINTH),
             Action::ShiftService { .. }
             | Action::BeginServiceRollout { .. }
             | Action::RevertObjects { .. }
@@ -285,6 +288,17 @@ impl Action {
         }
     }
 
+    pub(super) fn is_rollback(&self) -> bool {
+        use RolloutTransition::{GiveUp, GoBack, Steer};
+        matches!(
+            self,
+            Action::Revert { .. }
+                | Action::RevertObjects { .. }
+                | Action::Undo(_)
+                | Action::SteerRollout { order: GoBack { .. } | GiveUp { .. } | Steer(_), .. }
+        )
+    }
+
     /// Downgrades an agent's report to the format `reader`. Other actions are unchanged.
     #[must_use]
     pub fn for_reader(self, reader: Format) -> Self {
@@ -298,7 +312,7 @@ impl Action {
             Action::Bootstrap(bootstrap) => {
                 format!("bootstrap federation {}", bootstrap.federation)
             }
-            Action::Put(put) => put.resource.key().with_verb("put"),
+            Action::Put(put) | Action::Undo(put) => put.resource.key().with_verb("put"),
             Action::Delete { key, .. } => format!("delete {key}"),
             Action::CreateToken { name, .. } => format!("create JoinToken {name}"),
             Action::RedeemToken(redeem) => {

@@ -57,8 +57,8 @@ impl State {
                 old.into_iter().chain(new).for_each(|it| self.add_affected(it, &mut diff));
             }
         }
-        let rollouts = self.rollouts.diff_since(&before.rollouts);
-        diff.routes.extend(rollouts.into_iter().map(|it| it.key.clone()));
+        let rollbacks = self.rollbacks.diff_since(&before.rollbacks);
+        diff.routes.extend(rollbacks.into_iter().map(|it| it.key.clone()));
         if self.covers_edges() != before.covers_edges() {
             let changed =
                 self.resources(Kind::Guardrail).chain(self.resources(Kind::TrafficPolicy));

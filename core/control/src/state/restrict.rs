@@ -54,10 +54,16 @@ impl State {
         state
     }
 
+    /// Whether this is such a copy, in which a missing name may only be hidden.
+    pub(crate) fn is_restricted(&self) -> bool {
+        self.barred.is_some()
+    }
+
     fn keep_namespaces(&mut self, namespaces: &BTreeSet<Namespace>) {
         self.holders = in_namespaces(&self.holders, namespaces);
         self.stateful = in_namespaces(&self.stateful, namespaces);
         self.rollouts = in_namespaces(&self.rollouts, namespaces);
+        self.rollbacks = in_namespaces(&self.rollbacks, namespaces);
         for name in self.clusters.clone().keys() {
             let Some(record) = self.clusters.get_mut(name) else { continue };
             record.services = in_namespaces(&record.services, namespaces);

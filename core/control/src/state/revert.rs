@@ -154,7 +154,7 @@ impl State {
     }
 
     /// The write that undoes only the change made at `revision`. The object must not have changed
-    /// since. The result is a plain put or delete, which nodes of every release can apply.
+    /// since. During an upgrade it is a plain put or delete, which nodes of every release apply.
     pub fn plan_undo(&self, revision: Revision) -> Result<Action, Problem> {
         let change = self.single_change(revision)?;
         let current = self.objects.get(&change.key);
@@ -178,9 +178,19 @@ impl State {
         match change.before.as_deref().cloned() {
             Some(before) => {
                 let resource = before.into_resource()?;
-                Ok(Action::Put(Box::new(Put { resource, precondition, fresh_issuer: None })))
+                self.check_not_stated(&change.key)?;
+                Ok(self.undo_action(Put { resource, precondition, fresh_issuer: None }))
             }
             None => Ok(Action::Delete { key: change.key.clone(), precondition }),
+        }
+    }
+
+    /// The write that takes a change or a shift back.
+    pub fn undo_action(&self, put: Put) -> Action {
+        if self.agreed >= Format::NINTH {
+            Action::Undo(Box::new(put))
+        } else {
+            self.rewrite_action(put)
         }
     }
 

@@ -2,5 +2,6 @@
 
 pub(crate) mod by_header;
 pub(crate) mod faults;
+mod rollback;
 pub mod rollout;
 pub mod shift;

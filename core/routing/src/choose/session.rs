@@ -67,7 +67,7 @@ impl<'a> StickySession<'a> {
 
     /// Pins the session to the target that served a request sent to `dialled_port`.
     pub fn pinned_to(mut self, served: &ServedBy<'_>, dialled_port: u16) -> Self {
-        let new = Pin::new(served);
+        let new = Pin::new(served, &self.rule.rolled_back);
         let is_of_rule = |pin: &Pin| backend_of(self.rule, dialled_port, pin).is_some();
         let old = self.token.pins().iter().position(is_of_rule);
         // The destination gateway's own responses, such as a 429, name no endpoint.
@@ -118,14 +118,7 @@ pub(super) fn pinned_backend<'a>(
 ) -> Option<(&'a WeightedBackend, Pin)> {
     let mut tokens = request_tokens(rule.session.as_ref()?, rule.session_secret, http);
     let token = tokens.find(|token| token.key == draw)?;
-    let (backend, pin) =
-        token.pins().iter().find_map(|pin| Some((backend_of(rule, dialled_port, pin)?, *pin)))?;
-    let is_rolled_back = rule.rolled_back.as_ref().is_some_and(|target| {
-        target.service == backend.service
-            && target.cluster.as_ref().is_none_or(|cluster| pin.is_cluster(cluster))
-            && token.created_s <= target.until.unix_ms / 1_000
-    });
-    (!is_rolled_back).then_some((backend, pin))
+    token.pins().iter().find_map(|pin| Some((backend_of(rule, dialled_port, pin)?, *pin)))
 }
 
 /// A rule may name one service several times, each time with another cluster.
@@ -134,8 +127,9 @@ fn backend_of<'a>(
     dialled_port: u16,
     pin: &Pin,
 ) -> Option<&'a WeightedBackend> {
-    let is_pinned =
-        |it: &&WeightedBackend| pin.is_backend(&it.service, it.port.unwrap_or(dialled_port));
+    let is_pinned = |it: &&WeightedBackend| {
+        pin.is_backend(&it.service, it.port.unwrap_or(dialled_port), &rule.rolled_back)
+    };
     let of_service = rule.backends.iter().filter(is_pinned);
     let allows_cluster =
         |it: &&WeightedBackend| it.cluster.as_ref().is_none_or(|it| pin.is_cluster(it));

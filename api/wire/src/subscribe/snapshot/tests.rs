@@ -255,6 +255,6 @@ fn a_cache_with_the_policies_of_an_unexported_service_is_served() {
     let web = &"alpha/web".parse().expect("a name");
     assert!(snapshot.traffic.get(web).expect("a limit").covers_edges);
     assert!(snapshot.access.contains_key(web) && !snapshot.services.contains_key(web));
-    assert!(snapshot.routes.values().any(|route| route.rules[0].rolled_back.is_some()));
+    assert!(snapshot.routes.values().any(|route| !route.rules[0].rolled_back.is_empty()));
     assert!(snapshot.owners.is_some_and(|owners| !owners.guarded.is_empty()));
 }

@@ -8,7 +8,7 @@ use crate::state::{Action, ApplyContext, ApplyError, Effect, Precondition, State
 
 impl State {
     /// The write by which a shift or a fault changes an object, whether or not a cluster states it.
-    pub fn rewrite_action(&self, put: Put) -> Action {
+    pub(crate) fn rewrite_action(&self, put: Put) -> Action {
         if self.owning_cluster(&put.resource.key()).is_some() {
             Action::Override(Box::new(put))
         } else {

@@ -20,9 +20,6 @@ use crate::state::{Action, ApplyContext, ApplyError, Effect, State, Success};
 /// Prefix of the actor of a rollout's automatic changes; the service's name follows.
 pub const ACTOR: &str = "rollout:";
 
-/// Why a rollout ended that a user stopped and rolled back.
-const WEIGHTS_RESTORED: &str = "the weights are those from before";
-
 /// The stored record of a service's latest rollout.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -73,10 +70,6 @@ impl RolloutRecord {
     pub fn percent(&self) -> u8 {
         let step = usize::try_from(self.step).unwrap_or(usize::MAX);
         self.plan.steps.get(step.saturating_sub(1)).copied().unwrap_or_default()
-    }
-
-    pub fn is_rolled_back(&self) -> bool {
-        self.phase == RolloutPhase::WentBack || self.why.as_deref() == Some(WEIGHTS_RESTORED)
     }
 
     pub fn is_last_step(&self) -> bool {
@@ -131,7 +124,7 @@ fn greatest_common_divisor(one: u64, other: u64) -> u64 {
     if other == 0 { one } else { greatest_common_divisor(other, one % other) }
 }
 
-fn is_same_backend(one: &BackendRef, other: &BackendRef) -> bool {
+pub(super) fn is_same_backend(one: &BackendRef, other: &BackendRef) -> bool {
     one.name == other.name && one.cluster == other.cluster
 }
 
@@ -324,7 +317,7 @@ impl State {
             }
             RolloutTransition::Steer(RolloutControl::Stop) if is_unmodified => {
                 let effect = self.roll_back(parent, &rollout, at)?;
-                let why = WEIGHTS_RESTORED.into();
+                let why = "the weights are those from before".into();
                 (effect, rollout.end(RolloutPhase::Stopped, "is stopped", why, at))
             }
             RolloutTransition::Steer(RolloutControl::Stop | RolloutControl::Keep) => {

@@ -104,7 +104,7 @@ impl StateFixture {
             let precondition = Precondition::None;
             let action = match route {
                 Some(resource) => {
-                    self.state.rewrite_action(Put { resource, precondition, fresh_issuer: None })
+                    self.state.undo_action(Put { resource, precondition, fresh_issuer: None })
                 }
                 None => Action::Delete { key, precondition },
             };

@@ -235,19 +235,26 @@ fn a_response_that_names_no_endpoint_keeps_the_pin() {
 
 #[test]
 fn a_rollback_releases_only_the_sessions_that_its_target_had() {
-    for (cluster, until_s, is_released) in
-        [(None, 7, true), (Some("east"), 7, true), (Some("west"), 7, false), (None, 6, false)]
-    {
+    for (cluster, is_released) in [(None, true), (Some("east"), true), (Some("west"), false)] {
         let mut world = shop();
         let mut browsers = Browser::many();
         get_all(&mut browsers, &world, "/");
         let (service, cluster) = (parse("shop/v1"), cluster.map(parse));
-        let target = rialto_types::snapshot::RolledBack { service, cluster, until: at(until_s) };
+        let target =
+            rialto_types::snapshot::RolledBack { service, cluster, revision: parse("1.9") };
         edit_rules(&mut world, |it| {
             it[1].backends = vec![backend("shop/v2", 1), backend("shop/v1", 0)];
-            it[1].rolled_back = Some(Box::new(target));
+            it[1].rolled_back = vec![target];
         });
         let served = get_all(&mut browsers, &world, "/");
         assert!(served.iter().all(|it| (it == "10.1.2.1") == is_released), "{served:?}");
+
+        // It keeps the sessions that it gets later.
+        let weights = |v1, v2| vec![backend("shop/v1", v1), backend("shop/v2", v2)];
+        let mut later = Browser::many();
+        edit_rules(&mut world, |it| it[1].backends = weights(1, 0));
+        let placed = get_all(&mut later, &world, "/");
+        edit_rules(&mut world, |it| it[1].backends = weights(0, 1));
+        assert_eq!(get_all(&mut later, &world, "/"), placed);
     }
 }

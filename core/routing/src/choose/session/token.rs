@@ -9,7 +9,7 @@ use std::fmt::Write as _;
 use std::hash::Hasher as _;
 
 use rialto_types::id::{ClusterName, ServiceName};
-use rialto_types::snapshot::SessionSecret;
+use rialto_types::snapshot::{RolledBack, SessionSecret};
 use siphasher::sip::SipHasher24;
 
 use super::ServedBy;
@@ -37,8 +37,10 @@ pub(in crate::choose) struct Pin {
 }
 
 impl Pin {
-    pub(super) fn new(served: &ServedBy<'_>) -> Self {
-        let target = backend_hash(served.backend, served.port) << 32 | cluster_hash(served.cluster);
+    pub(super) fn new(served: &ServedBy<'_>, rolled_back: &[RolledBack]) -> Self {
+        let cluster = cluster_hash(served.cluster);
+        let salt = rollback_salt(served.backend, cluster, rolled_back);
+        let target = (backend_hash(served.backend, served.port) ^ salt) << 32 | cluster;
         Self { target, endpoint: served.endpoint.map_or(0, EndpointId::number) }
     }
 
@@ -46,8 +48,14 @@ impl Pin {
         self.target == other.target
     }
 
-    pub(super) fn is_backend(&self, service: &ServiceName, port: u16) -> bool {
-        self.target >> 32 == backend_hash(service, port)
+    pub(super) fn is_backend(
+        &self,
+        service: &ServiceName,
+        port: u16,
+        rolled_back: &[RolledBack],
+    ) -> bool {
+        let salt = rollback_salt(service, self.target & u64::from(u32::MAX), rolled_back);
+        self.target >> 32 == backend_hash(service, port) ^ salt
     }
 
     pub(in crate::choose) fn is_cluster(&self, cluster: &ClusterName) -> bool {
@@ -63,6 +71,16 @@ fn backend_hash(service: &ServiceName, port: u16) -> u64 {
     let namespace = service.namespace.as_str();
     let name = service.name.as_str();
     short_hash(&[namespace.as_bytes(), b"/", name.as_bytes(), &port.to_be_bytes()])
+}
+
+/// Changes with each rollback of the backend in the cluster with this hash, so that earlier pins
+/// match nothing.
+fn rollback_salt(service: &ServiceName, cluster: u64, rolled_back: &[RolledBack]) -> u64 {
+    let own = rolled_back.iter().filter(|it| {
+        it.service == *service && it.cluster.as_ref().is_none_or(|it| cluster_hash(it) == cluster)
+    });
+    let last = own.map(|it| it.revision).max();
+    last.map_or(0, |it| short_hash(&[&it.epoch.to_be_bytes(), &it.index.to_be_bytes()]))
 }
 
 fn cluster_hash(cluster: &ClusterName) -> u64 {
