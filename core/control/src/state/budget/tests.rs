@@ -98,6 +98,12 @@ fn one_workspace_cannot_take_all_statements_of_a_cluster() {
     expect(fixture, &format!("state {}", all.join(" and ")), "a/r4000 is ignored: workspace:a");
     fixture.run("state east HTTPRoute b/r invalid");
     assert_eq!(fixture.state.statement_verdicts().len(), max + 1);
+    let grant = r#"{"role": "service-owner", "scope": "federation", "subjects": ["agent:east"]}"#;
+    fixture.run(&format!("put RoleBinding git {grant}"));
+    fixture.run(r#"put Workspace a {"namespaces": ["a"], "budget": {"objects": 0}}"#);
+    fixture.run(&format!("state east {}", policy("a/late", 1)));
+    expect(fixture, "call b a/web", "AccessPolicy `a/late`");
+    expect(fixture, &format!("state east {}", policy("a/later", 1)), "is ignored");
 }
 
 #[test]

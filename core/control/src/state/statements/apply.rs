@@ -19,7 +19,7 @@ use super::{Claim, enforced_targets, resource_of};
 use crate::limits;
 use crate::size::json_bytes;
 use crate::state::kinds::KindRules;
-use crate::state::{ApplyContext, ApplyError, Effect, State, Success};
+use crate::state::{ApplyContext, ApplyError, Effect, Reference, State, Success};
 
 /// Names the Kubernetes object behind a change. Only the documents in the history have it.
 const SOURCE_ANNOTATION: &str = "rialto.dev/unverified-source";
@@ -119,7 +119,7 @@ impl State {
         statement: Statement,
         at: ApplyContext,
     ) -> Effect {
-        if let Some(reason) = self.why_not_stored(cluster, &statement.key) {
+        if let Some(reason) = self.why_not_stored(cluster, &statement) {
             let mut effect = Effect::new(Success::Accepted, String::new());
             effect.warnings.push(format!("{} is ignored: {reason}", statement.key));
             return effect;
@@ -135,13 +135,16 @@ impl State {
         with_source(self.resolve(record, at), &source)
     }
 
-    fn why_not_stored(&self, cluster: &ClusterName, key: &Key) -> Option<String> {
+    fn why_not_stored(&self, cluster: &ClusterName, statement: &Statement) -> Option<String> {
+        let key = &statement.key;
         if !STATED_KINDS.contains(&key.kind) || key.namespace.is_none() {
             return Some("a cluster can state only routes and policies in a namespace".into());
         }
         if !self.statements.objects.contains_key(key)
             && let Some(left) = self.statement_allowance(cluster, key)
             && left.statements == 0
+            && !(self.may_state(cluster, key)
+                && targets_of(statement).iter().any(|it| self.needs_denial(cluster, it)))
         {
             return Some(format!("workspace:{} is far over its budget of objects", left.workspace));
         }
@@ -149,6 +152,17 @@ impl State {
         let max = limits::STATEMENTS_PER_CLUSTER_MAX;
         (own.keys.len() >= max && !own.keys.contains_key(key))
             .then(|| format!("cluster {cluster} has {max} statements, and no more are allowed"))
+    }
+
+    /// Whether ignoring an AccessPolicy could leave the service open. One refused policy closes it,
+    /// so a workspace exceeds its allowance by at most one statement for each of its services.
+    fn needs_denial(&self, cluster: &ClusterName, service: &ServiceName) -> bool {
+        let mut referrers = self.referrers(&Reference::Service(service.clone()));
+        let is_denial = |key: Key| {
+            key.kind == Kind::AccessPolicy
+                && self.statements.claim(cluster, &key).is_some_and(|it| !it.was_valid)
+        };
+        self.has_service(service) && !referrers.any(|it| is_denial(it.key()))
     }
 
     fn claim_for(&self, cluster: &ClusterName, statement: Statement, at: ApplyContext) -> Claim {
