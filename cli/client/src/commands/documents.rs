@@ -12,6 +12,7 @@ use rialto_types::text;
 use serde_json::Value;
 
 use crate::failure::{CliError, Exit};
+use crate::print;
 
 mod located;
 
@@ -111,12 +112,20 @@ fn expand_paths(paths: &[PathBuf]) -> Result<Vec<PathBuf>, CliError> {
             let extension = file.extension().and_then(|extension| extension.to_str());
             if file.is_file() && matches!(extension, Some("yaml" | "yml" | "json")) {
                 inside.push(file);
+            } else if file.is_dir() && !is_hidden(&file) && !paths.contains(&file) {
+                let text =
+                    format!("`{}` is a directory, and is skipped; name it too", file.display());
+                print::warnings([text]);
             }
         }
         inside.sort();
         files.extend(inside);
     }
     Ok(files)
+}
+
+fn is_hidden(path: &Path) -> bool {
+    path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"."))
 }
 
 fn read_text(path: &Path) -> Result<String, CliError> {
@@ -269,7 +278,7 @@ fn parse_size(text: &str) -> Option<u64> {
 /// Its author may have meant the defaults. The REST API reads `null` as absent, as JSON clients
 /// expect, so only files are checked.
 fn find_null_section(path: &str, value: &Value) -> Option<String> {
-    const SECTIONS: [&str; 3] = ["adaptive", "retry", "sessionPersistence"];
+    const SECTIONS: [&str; 5] = ["adaptive", "isolation", "jwt", "retry", "sessionPersistence"];
     match value {
         Value::Array(items) => {
             let mut items = items.iter().enumerate();

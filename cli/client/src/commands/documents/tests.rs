@@ -193,6 +193,10 @@ fn a_section_that_defaults_would_enable_must_not_be_null() {
         assert_eq!(with(&format!("{key}: {{}}")), Ok(()));
     }
     assert_eq!(with("timeouts:"), Ok(()));
+    let guardrail = "{apiVersion: rialto.dev/v1alpha1, kind: Guardrail, metadata: {name: a}, \
+                     spec: {scope: federation, denyByDefault: true, isolation: null}}";
+    let faults = parse("a.yaml", guardrail, None).map(drop).expect_err("no value");
+    assert!(faults[0].contains("`spec.isolation`: has no value"), "{faults:?}");
 }
 
 #[test]
