@@ -24,6 +24,7 @@ mod budget;
 mod bypass;
 mod external;
 mod guardrail;
+mod identities;
 mod overridden;
 pub mod problems;
 pub(crate) mod routes;

@@ -65,6 +65,8 @@ pub(crate) const BUDGET_BYTES_DEFAULT: usize = 4 * 1024 * 1024;
 pub(crate) const BUDGET_PATTERNS_DEFAULT: usize = 512;
 /// The part of a budget from which `check` warns.
 pub(crate) const BUDGET_WARNING_PERCENT: usize = 90;
+/// Names in one warning, so that it fits a line or two.
+pub(crate) const PROBLEM_NAMES_MAX: usize = 3;
 /// A workspace's statements may take this many times its budget, so refused ones get a status.
 pub(crate) const BUDGET_STATEMENTS_FACTOR: usize = 2;
 /// Refused statements that are tried in vain after one change, which bounds its cost.

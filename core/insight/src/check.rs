@@ -45,7 +45,7 @@ pub struct CheckInput {
     pub upgrade: Option<Upgrade>,
     /// `None` if this node has no traffic metrics.
     pub traffic: Option<TrafficSummary>,
-    /// Services with failing requests, by the same thresholds as the web UI.
+    /// The services that need attention, as the web UI shows them.
     pub failing_services: Vec<ServiceRow>,
     pub internal: InternalStatus,
 }
@@ -55,7 +55,8 @@ pub struct CheckInput {
 pub struct StoredObjects {
     pub clusters: Vec<Document>,
     pub services: Vec<CheckedService>,
-    /// Routes, policies, exports, aliases, external services, and workspaces near their budget.
+    /// Routes, policies, exports, aliases, external services, workspaces near their budget, and
+    /// Guardrails that name nothing or that calls can bypass.
     pub rules: Vec<Document>,
     /// The outcomes about what clusters state, which no document shows.
     pub statements: Vec<CheckOutcome>,
@@ -92,15 +93,20 @@ impl StoredObjects {
             Some(CheckedService { name: name.to_string(), status })
         });
         let services = services.collect();
-        let near_budget = documents(Kind::Workspace).into_iter().filter(has_budget_problem);
-        let rules = Kind::with_problem_status().flat_map(documents).chain(near_budget).collect();
+        let near_budget = documents(Kind::Workspace).into_iter();
+        let near_budget = near_budget.filter(|it| has_problem(it, Code::QuotaReached));
+        let bypassed = documents(Kind::Guardrail).into_iter();
+        let bypassed =
+            bypassed.filter(|it| has_problem(it, Code::Invalid) || has_problem(it, Code::Dangling));
+        let rules = Kind::with_problem_status().flat_map(documents);
+        let rules = rules.chain(near_budget).chain(bypassed).collect();
         Self { clusters, services, rules, statements: statements::check_statements(state) }
     }
 }
 
-fn has_budget_problem(workspace: &Document) -> bool {
-    let status = text::parse_status::<ObjectStatus>(workspace);
-    status.is_some_and(|it| it.problems.iter().any(|problem| problem.code == Code::QuotaReached))
+fn has_problem(object: &Document, code: Code) -> bool {
+    let status = text::parse_status::<ObjectStatus>(object);
+    status.is_some_and(|it| it.problems.iter().any(|problem| problem.code == code))
 }
 
 impl CheckInput {

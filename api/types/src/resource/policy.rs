@@ -338,8 +338,14 @@ impl ResourceSpec for AccessPolicySpec {
 
     fn references(&self, found: &mut References<'_>) {
         add_targets(found, &self.target_refs);
-        let sources: Vec<_> = sources("spec.rules", &self.rules, |rule| &rule.from).collect();
-        add_sources(found, &sources);
+        add_sources(found, &self.sources());
+    }
+}
+
+impl AccessPolicySpec {
+    /// Every `from` entry, with its field path.
+    pub fn sources(&self) -> Vec<(String, &AccessSource)> {
+        sources("spec.rules", &self.rules, |rule| &rule.from).collect()
     }
 }
 

@@ -1,16 +1,25 @@
-//! Warns where calls can reach a service's endpoints without passing its AccessPolicy.
+//! Warns where calls can reach a service's endpoints without passing its AccessPolicy or Guardrail.
 
 use std::collections::BTreeSet;
 
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::ServiceName;
 use rialto_types::object::{Resource, Spec};
+use rialto_types::rbac::Location;
+use rialto_types::resource::policy::GuardrailSpec;
+use rialto_types::text::abbreviate;
 
 use super::access;
+use crate::limits;
 use crate::state::traffic::shift::has_parent;
-use crate::state::{Reference, State};
+use crate::state::{Reference, State, covers};
+
+const HEADLESS_HINT: &str = "restrict those calls with a NetworkPolicy or a firewall";
 
 pub(super) fn check(state: &State, resource: &Resource, problems: &mut Vec<Problem>) {
+    if let Spec::Guardrail(spec) = &resource.spec {
+        problems.extend(unguarded(state, spec).map(|it| it.with_subject(resource.key())));
+    }
     if !matches!(&resource.spec, Spec::AccessPolicy(spec) if spec.mode.is_enforced()) {
         return;
     }
@@ -24,7 +33,18 @@ pub(super) fn check(state: &State, resource: &Resource, problems: &mut Vec<Probl
             let detail = format!(
                 "{service} is headless, and calls to its endpoints' own addresses bypass the policy"
             );
-            warn(detail, "restrict those calls with a NetworkPolicy or a firewall");
+            warn(detail, HEADLESS_HINT);
+        }
+        if let Some(spec) = state.external_spec(service)
+            && spec.addresses.is_empty()
+            && spec.name_servers.is_empty()
+        {
+            let clusters = abbreviate(&spec.clusters, limits::PROBLEM_NAMES_MAX);
+            let detail = format!(
+                "workloads in {clusters} resolve {} to the server itself, and bypass the policy",
+                spec.host
+            );
+            warn(detail, "set `nameServers` or `addresses` in the ExternalService");
         }
         let open = backends(state, service).into_iter();
         let open = open.filter(|it| !targets.contains(it) && is_open(state, it));
@@ -35,6 +55,34 @@ pub(super) fn check(state: &State, resource: &Resource, problems: &mut Vec<Probl
             warn(detail, "add them to `targetRefs`");
         }
     }
+}
+
+/// The exported services in a Guardrail's scope whose callers it cannot restrict.
+fn unguarded(state: &State, spec: &GuardrailSpec) -> impl Iterator<Item = Problem> {
+    let (mut headless, mut without_tenant) = (Vec::new(), Vec::new());
+    let restricts = spec.deny_by_default || spec.isolation.is_some();
+    let covered = restricts.then(|| state.services()).into_iter().flatten().filter(|it| {
+        covers(state, &spec.scope, &Location::Namespace(it.namespace.clone()))
+            && state.is_exported(it)
+    });
+    for service in covered {
+        if state.definition(service).headless {
+            headless.push(service);
+        }
+        // Services outside all workspaces are shared on purpose.
+        let workspace = state.workspace_of(&service.namespace).filter(|_| spec.isolation.is_some());
+        if workspace.is_some_and(|it| state.tenant_of(it).is_none()) {
+            without_tenant.push(service);
+        }
+    }
+    let problem = |services: &[&ServiceName], what: &str, hint: &str| {
+        let detail = format!("{what}: {}", abbreviate(services, limits::PROBLEM_NAMES_MAX));
+        (!services.is_empty()).then(|| Problem::new(Code::Invalid, detail).with_hint(hint))
+    };
+    let direct = "calls to the endpoints' own addresses of headless services bypass it";
+    let unowned = "it does not isolate the services of workspaces without a tenant";
+    let unowned = problem(&without_tenant, unowned, "set `spec.tenant` in their Workspace");
+    problem(&headless, direct, HEADLESS_HINT).into_iter().chain(unowned)
 }
 
 /// The backends of the service's routes that the same policy could target.

@@ -11,8 +11,8 @@ use rialto_types::resource::validate::FieldError;
 use rialto_types::snapshot::SnapshotEntry;
 
 use super::{
-    Compilation, access, budget, bypass, compile_failover, external, overridden, routes, traffic,
-    weights,
+    Compilation, access, budget, bypass, compile_failover, external, identities, overridden,
+    routes, traffic, weights,
 };
 use crate::state::{Affects, KindRules, State};
 
@@ -34,6 +34,7 @@ pub fn find(state: &State, resource: &Resource) -> Vec<Problem> {
     weights::check(state, resource, &mut problems);
     access::check_operations(state, resource, &mut problems);
     access::check_empty_rules(state, resource, &mut problems);
+    identities::check(state, resource, &mut problems);
     bypass::check(state, resource, &mut problems);
     traffic::check_applicable(state, resource, &mut problems);
     overridden::check(state, resource, &mut problems);

@@ -363,3 +363,13 @@ fn a_displaced_stream_is_restored_when_the_other_one_ends() {
     liveness.agent_closed(&east(), second);
     assert!(!liveness.agent_seen(&east(), first, now));
 }
+
+#[test]
+fn an_unreachable_edge_is_listed_like_a_gateway() {
+    let (cluster, id) = ("east".parse().expect("a name"), "one".parse().expect("an id"));
+    let edge = SubscriberStatus { role: Role::Edge, ..unseen_gateway(&cluster, &id) };
+    let liveness = LivenessReport { subscribers: vec![edge.clone()], ..LivenessReport::default() };
+    let state = crate::state::State::default();
+    let found = crate::status::convergence(&state, &liveness, state.revision(), Vec::new());
+    assert_eq!(found.unreachable, [edge]);
+}

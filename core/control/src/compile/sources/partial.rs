@@ -80,6 +80,15 @@ impl Compilation {
         exported.map(|service| service.name.clone()).collect()
     }
 
+    /// Each service that has routes, with the backends that get a share of its calls.
+    pub fn routed_services(&self) -> impl Iterator<Item = (&ServiceName, BTreeSet<&ServiceName>)> {
+        self.routes.iter().filter_map(|(service, compiled)| {
+            let SnapshotEntry::Route(route) = &*compiled.entry else { return None };
+            let backends = route.rules.iter().flat_map(|rule| &rule.backends);
+            Some((service, backends.filter(|it| it.weight > 0).map(|it| &it.service).collect()))
+        })
+    }
+
     /// The services to which gateways pass a service's calls: its backends and its fallback.
     pub fn delegates(&self, service: &ServiceName) -> BTreeSet<ServiceName> {
         let mut delegates = BTreeSet::new();
