@@ -17,6 +17,7 @@ pub(super) enum Limitation {
     NotEvaluated,
     TooManyRules,
     NewLimits,
+    TradedLimits,
     NewFilters,
     NewTokens,
     OtherRequests,
@@ -50,6 +51,7 @@ impl Limitation {
             Self::NotEvaluated
             | Self::TooManyRules
             | Self::NewLimits
+            | Self::TradedLimits
             | Self::NewFilters
             | Self::NewTokens
             | Self::OtherRequests => CaveatKind::Incomplete,
@@ -74,6 +76,9 @@ impl Limitation {
             Self::NewLimits => {
                 "The change sets a concurrency limit, an injected fault, or a rate limit by path, \
                  header, bytes or usage; what it rejects is not predicted for"
+            }
+            Self::TradedLimits => {
+                "One rate limit gives way to another, which may reject calls that pass today, for"
             }
             Self::NewFilters => {
                 "The effect of a new timeout, redirect or rewrite is not predicted for"

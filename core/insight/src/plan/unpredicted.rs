@@ -5,7 +5,9 @@ use rialto_routing::choose::shares;
 use rialto_types::api::plan::{Caveat, CaveatKind};
 use rialto_types::id::{ClusterName, Hostname, ServiceName};
 use rialto_types::resource::policy::Unit;
-use rialto_types::snapshot::{Access, CompiledPolicy, RouteRule, Snapshot, TrafficEntry};
+use rialto_types::snapshot::{
+    Access, CompiledPolicy, LimitEntry, RouteRule, Snapshot, TrafficEntry,
+};
 use rialto_types::text::abbreviate;
 
 use super::caveats::Limitation;
@@ -27,6 +29,10 @@ pub(super) fn settings(
     let [old_tokens, tokens] = snapshots.map(|it| token_policies(it, service));
     let found = [
         (new.is_some_and(|new| may_reject(old, new, rate)), Limitation::NewLimits),
+        (
+            old.zip(new).is_some_and(|(old, new)| trades_limits(old, new, rate)),
+            Limitation::TradedLimits,
+        ),
         (rules.iter().any(|rule| may_alter(old_rules, rule)), Limitation::NewFilters),
         (
             !old_tokens.is_empty() && !tokens.is_empty() && old_tokens != tokens,
@@ -49,6 +55,21 @@ fn may_reject(old: Option<&TrafficEntry>, new: &TrafficEntry, rate: f64) -> bool
         || (new.adaptive.is_some() && old.is_none_or(|old| old.adaptive != new.adaptive))
         || (new.faults.is_some() && old.is_none_or(|old| old.faults != new.faults))
         || (limits_in_flight && old.is_none_or(|old| old.capacity != new.capacity))
+}
+
+/// Whether a rate limit is lifted while one on other calls tightens. A plan compares the totals of
+/// rejected calls, in which the first would hide the second.
+fn trades_limits(old: &TrafficEntry, new: &TrafficEntry, rate: f64) -> bool {
+    let restricts_more = |one: &TrafficEntry, other: &TrafficEntry| {
+        one.rate_limits().iter().any(|limit| {
+            let LimitEntry { amount, per, burst, .. } = *limit;
+            let others = other.rate_limits().iter();
+            let alike =
+                others.filter(|it| LimitEntry { amount, per, burst, ..(*it).clone() } == *limit);
+            rate_limits::per_second(limit) < alike.map(rate_limits::per_second).fold(rate, f64::min)
+        })
+    };
+    restricts_more(old, new) && restricts_more(new, old)
 }
 
 /// Whether the rule has a timeout, redirect or rewrite that its requests do not get today.
