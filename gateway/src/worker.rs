@@ -43,6 +43,7 @@ use crate::udp_flows::UdpFlows;
 
 mod command;
 mod detect;
+mod explain;
 mod flows;
 mod inspect;
 mod run;

@@ -119,7 +119,8 @@ fn trace_request(
         Ok(choice) => choice,
         Err(refusal) => {
             let service = &request.service;
-            check_access(service, steps).map_or(Ok(()), Err)?;
+            let backend = choose::routed_backend(snapshot, &call, draw).unwrap_or(service);
+            check_access(backend, steps).map_or(Ok(()), Err)?;
             let operation = Operation { service, backend: service, http: authz_http };
             let failed = (&operation, &call, draw);
             return policies::explain_fallback(snapshot, failed, caller.ok(), refusal, steps);

@@ -154,7 +154,8 @@ pub(crate) fn explain(worker: &Worker, request: &EdgeExplainRequest) -> Option<E
     let tables = worker.shared.tables.current();
     let view = EdgeView::find(&tables)?;
     let health = worker.explained_health();
-    let views = (&*tables.snapshot, LocalView { table: &tables.local, health: &health });
+    let local = worker.shared.loops.without_loops(Arc::clone(&tables.local));
+    let views = (&*tables.snapshot, LocalView { table: &local, health: &health });
     let now = (Instant::now(), identity::now());
     let router = (&view.router, &view.faults(worker.listeners.borrow().failed_ports()));
     let mut explained =

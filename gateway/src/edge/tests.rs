@@ -330,6 +330,22 @@ async fn a_certificate_outside_its_dates_displaces_no_valid_one_and_is_reported(
     .await;
 }
 
+#[tokio::test]
+async fn a_local_backend_without_endpoints_is_reported_before_any_call() {
+    local(async {
+        let mut world = World::new(&["east", "west"]);
+        world.serve("west", &Origin::echo().await);
+        world.start().await;
+        let target = BackendTarget::Local { service: service(), port: PORT };
+        let table = edge_table(ListenerProtocol::Tcp, target);
+        for (cluster, dead) in [("east", 1), ("west", 0)] {
+            let tables = world.gateways[cluster].worker.shared.tables.current();
+            assert_eq!(dead_backends(&tables.local, &table).len(), dead, "{cluster}");
+        }
+    })
+    .await;
+}
+
 #[test]
 fn an_edge_is_not_ready_while_no_listener_can_serve() {
     let state = EdgeState::new(&config(&[]), &name("east")).expect("starts");

@@ -3,9 +3,11 @@
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use rialto_types::finding::{Finding, FindingLevel, FindingOwner};
 use rialto_types::id::ServiceName;
+use rialto_types::local::LocalTable;
 use rialto_types::resource::service::Transport;
 
 use super::tables::Tables;
@@ -24,6 +26,21 @@ impl LoopGuard {
     pub(crate) fn forbids(&self, service: &ServiceName, target: (Transport, SocketAddr)) -> bool {
         self.targets.borrow().get(service).is_some_and(|all| all.contains(&target))
             && !self.only_warns.get()
+    }
+
+    /// The table without the ports that must not be dialled.
+    pub(crate) fn without_loops(&self, mut table: Arc<LocalTable>) -> Arc<LocalTable> {
+        for service in self.targets.borrow().keys() {
+            let Some(all) = Arc::make_mut(&mut table).services.get_mut(service) else { continue };
+            for endpoint in Arc::make_mut(all) {
+                let address = endpoint.address;
+                let allows =
+                    |transport, port| !self.forbids(service, (transport, (address, port).into()));
+                endpoint.ports.retain(|_, port| allows(Transport::Tcp, *port));
+                endpoint.udp_ports.retain(|_, port| allows(Transport::Udp, *port));
+            }
+        }
+        table
     }
 
     pub(crate) fn findings(&self, tables: &Tables) -> Vec<Finding> {

@@ -6,9 +6,8 @@ use std::time::Duration;
 
 use rialto_gateway_tunnel::pool::ConnectionReport;
 use rialto_routing::admission::rate;
-use rialto_routing::health::{self, Health, HealthEvent};
-use rialto_routing::{explain, imports};
-use rialto_types::api::{ExplainRequest, Explanation};
+use rialto_routing::health::{self, HealthEvent};
+use rialto_routing::imports;
 use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::id::ServiceName;
 use rialto_wire::identity::{self, ExpectedPeer};
@@ -226,33 +225,6 @@ impl Worker {
             let grace = self.identity.grace();
             not_after.is_ok_and(|end| end.plus(grace) < identity::now())
         });
-    }
-
-    /// A call tries a peer that was never connected, and moves on. An explanation has one attempt,
-    /// so it must know that such a peer is unreachable.
-    pub(crate) fn explained_health(&self) -> Health {
-        let mut health = self.shared.health.state.borrow().clone();
-        for peer in &self.shared.pool.unreachable_peers() {
-            let lost = HealthEvent::PeerLost { peer: super::peer_ref(peer) };
-            health.observe(lost, std::time::Instant::now());
-        }
-        health
-    }
-
-    pub(crate) fn explain(&self, request: &ExplainRequest) -> Explanation {
-        let Tables { snapshot, local, .. } = self.shared.tables.with(Tables::clone);
-        let health = self.explained_health();
-        let view = explain::LocalView { table: &local, health: &health };
-        let now = (std::time::Instant::now(), identity::now());
-        let mut explanation = explain::explain(&snapshot, Some(view), request, now, rand::random());
-        self.complete_explanation(&mut explanation);
-        explanation
-    }
-
-    /// Adds what `core` does not know: the tunnels' transports and this gateway's id.
-    pub(crate) fn complete_explanation(&self, explanation: &mut Explanation) {
-        self.shared.pool.explain_transports(&mut explanation.steps);
-        explanation.gateway = Some(self.gateway.clone());
     }
 
     /// Stops accepting, and lets open flows finish for at most `within`.

@@ -88,6 +88,7 @@ async fn expired_identities_stop_only_unconfirmed_connections_that_a_policy_rest
             echoes(&mut earlier).await.expect("its caller was confirmed");
             assert_eq!(echoes(&mut later).await.is_ok(), is_open);
             assert_eq!(echoes(&mut world.connect("east").await).await.is_ok(), is_open);
+            assert_eq!(is_explained_as_served(&world, "east"), is_open);
             tables.set_caller_validity(CallerValidity::Current);
             echoes(&mut world.connect("east").await).await.expect("the agent is back");
         }
@@ -109,7 +110,15 @@ async fn an_endpoint_that_leads_back_to_its_gateway_is_dialled_only_during_an_up
                 worker.shared.loops.only_warns.set(is_upgrading);
             }
             assert_eq!(echoes(&mut world.connect("east").await).await.is_ok(), is_upgrading);
+            assert_eq!(is_explained_as_served(&world, cluster), is_upgrading);
         }
     })
     .await;
+}
+
+fn is_explained_as_served(world: &World, from: &str) -> bool {
+    let caller = format!("spiffe://{from}.rialto/ns/books/sa/productpage");
+    let request = serde_json::json!({"fromCluster": from, "service": service(), "caller": caller});
+    let request = serde_json::from_value(request).expect("a request");
+    !world.gateways[from].worker.explain(&request).is_failure()
 }

@@ -1,0 +1,47 @@
+//! Explains a request with what only a running worker knows.
+
+use rialto_routing::explain;
+use rialto_routing::health::{Health, HealthEvent};
+use rialto_types::api::{ExplainRequest, ExplainStep, Explanation};
+use rialto_wire::identity;
+
+use super::Worker;
+use crate::shared::{CallerValidity, Tables};
+
+impl Worker {
+    /// A call tries a peer that was never connected, and moves on. An explanation has one attempt,
+    /// so it must know that such a peer is unreachable.
+    pub(crate) fn explained_health(&self) -> Health {
+        let mut health = self.shared.health.state.borrow().clone();
+        for peer in &self.shared.pool.unreachable_peers() {
+            let lost = HealthEvent::PeerLost { peer: super::peer_ref(peer) };
+            health.observe(lost, std::time::Instant::now());
+        }
+        health
+    }
+
+    pub(crate) fn explain(&self, request: &ExplainRequest) -> Explanation {
+        let Tables { snapshot, local, .. } = self.shared.tables.with(Tables::clone);
+        let health = self.explained_health();
+        let local = self.shared.loops.without_loops(local);
+        let is_expired = request.caller.as_ref().is_some_and(|it| !it.is_edge_caller())
+            && matches!(self.shared.tables.caller_validity(), CallerValidity::Expired { .. });
+        let caller = request.caller.clone().filter(|_| !is_expired);
+        let request = &ExplainRequest { caller, ..request.clone() };
+        let view = explain::LocalView { table: &local, health: &health };
+        let now = (std::time::Instant::now(), identity::now());
+        let mut explanation = explain::explain(&snapshot, Some(view), request, now, rand::random());
+        if is_expired {
+            let text = "no agent confirms identities, so a new connection has none".into();
+            explanation.steps.insert(0, ExplainStep { stage: "access".into(), text });
+        }
+        self.complete_explanation(&mut explanation);
+        explanation
+    }
+
+    /// Adds what `core` does not know: the tunnels' transports and this gateway's id.
+    pub(crate) fn complete_explanation(&self, explanation: &mut Explanation) {
+        self.shared.pool.explain_transports(&mut explanation.steps);
+        explanation.gateway = Some(self.gateway.clone());
+    }
+}
