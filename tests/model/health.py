@@ -62,7 +62,7 @@ class Health:
     def edge(self) -> Iterator[Disagreement]:
         gateway = GATEWAYS[HOME]
         if self.world.is_changed("listeners", HOME):
-            if not self.reports(gateway, '"failed"'):
+            if not self.reports(gateway, '"failed"', "listener"):
                 yield Disagreement("check passes a Gateway without a working listener", gateway)
         elif self.world.is_changed("certificate", HOME) != self.reports("certificate", "expired"):
             yield Disagreement("check is wrong about an expired certificate", gateway)
@@ -83,7 +83,10 @@ class Health:
                 yield Disagreement(f"the web UI overlooks {trouble}", probe, row["text"])
         is_steady = all(len(self.traffic.verdicts[it]) == 1 for it in probes)
         is_steady &= endpoints == "serving" and not any(self.traffic.limits.at_most)
-        if is_steady and row.get("refusedCallers"):
+        # Whether most of one caller's calls are admitted can differ from report to report.
+        outcomes = {(it.caller, it.origin, judge.verdict(world, it).is_denial) for it in probes}
+        is_clear = len(outcomes) == len({it[:2] for it in outcomes})
+        if is_steady and is_clear and row.get("refusedCallers"):
             yield Disagreement("a caller that was always denied needs attention", target, str(row))
         if (
             is_steady

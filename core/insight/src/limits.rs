@@ -103,5 +103,7 @@ pub(crate) const CALLER_MEMORY: Duration = Duration::from_secs(25 * 3600);
 /// Served callers that a node remembers, at about 200 bytes each, and those of one service.
 pub(crate) const CALLERS_MAX: usize = 100_000;
 pub(crate) const CALLERS_PER_SERVICE_MAX: usize = 1_024;
+/// How long after a service's last served call its removal needs attention. It may be intended.
+pub(crate) const CALLER_CUT_OFF_TIME: Duration = Duration::from_secs(15 * 60);
 /// Refusals in a row after which a served caller needs attention. One or two may be wrong requests.
 pub(crate) const CALLER_REFUSALS_MIN: u64 = 3;

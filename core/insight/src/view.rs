@@ -49,6 +49,7 @@ pub(crate) use changes::subjects as changed_subjects;
 pub use cluster::ClusterPageQuery;
 pub use federation::FederationView;
 pub use findings::clock_skew;
+pub(crate) use level::needs_attention;
 pub use level_history::LevelHistory;
 pub use overview::add_checks;
 pub use stats::ViewMetrics;

@@ -7,21 +7,24 @@ use rialto_types::error::Code;
 use rialto_types::finding::FindingOwner;
 use rialto_types::id::ClusterName;
 use rialto_types::resource::service::ServiceStatus;
+use rialto_types::text::abbreviate;
 use rialto_types::view::{self, services::ServiceRow};
 
 use super::text::{self, endpoint_count};
 use super::{CheckOutcome, CheckedService, Level};
+use crate::limits;
+use crate::view::needs_attention;
 
 const SERVICES: &str = "services";
 
 pub(super) fn check_services(
     services: &[CheckedService],
-    failing: &[ServiceRow],
+    rows: &[ServiceRow],
     gateways: &GatewaysByCluster,
 ) -> Vec<CheckOutcome> {
     let mut findings = Vec::new();
-    let failing: BTreeMap<String, &ServiceRow> =
-        failing.iter().map(|row| (format!("{}/{}", row.namespace, row.name), row)).collect();
+    let mut failing: BTreeMap<String, &ServiceRow> =
+        rows.iter().map(|row| (format!("{}/{}", row.namespace, row.name), row)).collect();
     let mut exported = 0;
     let mut unknown: BTreeMap<ClusterName, usize> = BTreeMap::new();
     let mut without_gateway: BTreeMap<ClusterName, GatewayImpact> = BTreeMap::new();
@@ -47,7 +50,7 @@ pub(super) fn check_services(
         }
         findings.extend(serving.check(name, is_pinned));
         // With no healthy endpoint, failing requests need no finding of their own.
-        let row = failing.get(name);
+        let row = failing.remove(name);
         let is_dead = serving.healthy.is_empty() && !serving.dead.is_empty();
         findings.extend(row.filter(|_| !is_dead).and_then(|row| failing_requests(name, row)));
         findings.extend(row.and_then(|row| refused_callers(name, row)));
@@ -56,6 +59,8 @@ pub(super) fn check_services(
             finding.owner = name.parse().ok().map(FindingOwner::Service);
         }
     }
+    // The remaining services no longer exist.
+    findings.extend(failing.iter().filter_map(|(name, row)| refused_callers(name, row)));
     findings.extend(unknown.into_iter().map(|(cluster, count)| {
         let services = text::pluralize(count, "service", "services");
         let text = format!("{cluster}: endpoint health of {services} is unknown");
@@ -65,16 +70,25 @@ pub(super) fn check_services(
         impact.check(cluster, gateways.get(cluster) == Some(&GatewayPresence::Missing))
     }));
     if findings.is_empty() {
-        let services = text::pluralize(services.len(), "service", "services");
-        let text = match exported {
-            0 => format!("{services}, none exported"),
-            _ => format!(
-                "{services}, {exported} exported, healthy in every cluster that exports them"
-            ),
-        };
-        findings.push(CheckOutcome::new(SERVICES, Level::Good, text));
+        findings.push(summary(services.len(), exported, rows));
     }
     findings
+}
+
+/// Calls no service healthy that the views do not. What is left to say here needs no warning of its
+/// own: calls still succeed, or an agent's finding names the cause.
+fn summary(count: usize, exported: usize, rows: &[ServiceRow]) -> CheckOutcome {
+    let services = text::pluralize(count, "service", "services");
+    let unhealthy = rows.iter().filter(|row| needs_attention(row.level));
+    let unhealthy = unhealthy.map(|row| format!("{}/{} ({})", row.namespace, row.name, row.text));
+    let unhealthy = abbreviate(&unhealthy.collect::<Vec<_>>(), limits::CHECK_NAMES_MAX);
+    let text = match exported {
+        _ if !unhealthy.is_empty() => format!("{exported} exported; not healthy: {unhealthy}"),
+        0 => "none exported".into(),
+        _ => format!("{exported} exported, healthy in every cluster that exports them"),
+    };
+    let level = if unhealthy.is_empty() { Level::Good } else { Level::Skipped };
+    CheckOutcome::new(SERVICES, level, format!("{services}, {text}"))
 }
 
 /// Endpoints may pass their health checks and still fail their callers.
@@ -89,11 +103,16 @@ fn failing_requests(name: &str, row: &ServiceRow) -> Option<CheckOutcome> {
 
 fn refused_callers(name: &str, row: &ServiceRow) -> Option<CheckOutcome> {
     let text = format!("{name}: {}", row.refused_callers.as_ref()?);
-    let fix = format!(
-        "`rialto describe service {name}` shows its policies, `rialto history` what changed; if \
-         the refusal is intended, stop the caller"
-    );
-    let finding = CheckOutcome::new(SERVICES, level_of(row), text).with_fix(fix);
+    let fix = if row.clusters.is_empty() {
+        "`rialto history` shows when it went; restore it, or stop its callers".into()
+    } else {
+        format!(
+            "`rialto describe service {name}` shows its policies, `rialto history` what changed; \
+             if the refusal is intended, stop the caller"
+        )
+    };
+    let owner = FindingOwner::Service(name.parse().ok()?);
+    let finding = CheckOutcome::new(SERVICES, level_of(row), text).with_fix(fix).with_owner(owner);
     Some(finding.with_subject(format!("callers of {name}")).with_cause("callers are refused"))
 }
 

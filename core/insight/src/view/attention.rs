@@ -14,7 +14,7 @@ use rialto_types::view::service::FaultLine;
 use rialto_types::view::services::ServiceRow;
 use rialto_types::view::{Level, Ref};
 
-use super::level::{is_connected, urgency};
+use super::level::{is_connected, needs_attention, urgency};
 use super::services::{descending, service_name};
 use super::{FederationView, LevelHistory, text};
 use crate::causes;
@@ -32,10 +32,12 @@ impl FederationView {
         }
         let disconnected = self.disconnected_pairs().into_iter();
         items.extend(disconnected.map(|(left, right)| self.disconnected_item(left, right)));
-        let is_unhealthy =
-            |level| matches!(level, Level::Failing | Level::Degraded | Level::Unknown);
-        let unhealthy = self.rows.values().filter(|row| is_unhealthy(row.level));
+        let unhealthy = self.rows.values().filter(|row| needs_attention(row.level));
         items.extend(unhealthy.map(|row| self.service_item(row, since)));
+        items.extend(self.missed_services().map(|row| Attention {
+            command: Some("rialto history".into()),
+            ..self.service_item(&row, since)
+        }));
         items.sort_by(|a, b| {
             let urgencies = urgency(b.level).cmp(&urgency(a.level));
             let services = b.services.cmp(&a.services);

@@ -11,6 +11,7 @@ use rialto_types::id::{ClusterName, ServiceName, SpiffeId, Timestamp};
 use rialto_types::text::abbreviate;
 use rialto_types::traffic::TrafficCounts;
 
+use super::catalog::CatalogService;
 use super::{Catalog, text};
 use crate::limits;
 
@@ -79,12 +80,18 @@ impl CallerHistory {
         self.record(report, report_end);
         self.cursor = cursor;
         self.services.retain(|service, callers| {
-            callers.retain(|_, record| record.last_served.age(now) < limits::CALLER_MEMORY);
-            !callers.is_empty() && catalog.services.contains_key(service)
+            let exists = catalog.services.contains_key(service);
+            let memory = if exists { limits::CALLER_MEMORY } else { limits::CALLER_CUT_OFF_TIME };
+            callers.retain(|_, record| record.last_served.age(now) < memory);
+            !callers.is_empty()
         });
         self.caller_count = self.services.values().map(BTreeMap::len).sum();
-        let services = self.services.iter();
-        services.filter_map(|(name, all)| refused(all, now).map(|it| (name.clone(), it))).collect()
+        let problems = self.services.iter().filter_map(|(name, callers)| {
+            let problem = refused(callers, now)
+                .or_else(|| cut_off(callers, catalog.services.get(name), now))?;
+            Some((name.clone(), problem))
+        });
+        problems.collect()
     }
 
     fn record(&mut self, report: BTreeMap<(ServiceName, Caller), ReportedCalls>, end: Timestamp) {
@@ -146,15 +153,19 @@ impl CallerRecord {
     fn current_refusal(&self, now: Timestamp) -> Option<Code> {
         let (at, code) = self.last_refusal?;
         let is_recent = at.age(now) < limits::TRAFFIC_WINDOW_DEFAULT;
-        (is_recent && self.refusals >= limits::CALLER_REFUSALS_MIN).then_some(code)
+        // A caller may always have been allowed a few kinds of calls, and denied most.
+        let is_as_ever = code == Code::AccessDenied
+            && self.last_admitted == Timestamp::default()
+            && self.last_served >= at;
+        (is_recent && !is_as_ever && self.refusals >= limits::CALLER_REFUSALS_MIN).then_some(code)
     }
 }
 
 fn refused(callers: &BTreeMap<Caller, CallerRecord>, now: Timestamp) -> Option<RefusedCallers> {
     let (mut names, mut reasons, mut has_workload) = (Vec::new(), BTreeSet::new(), false);
-    for ((cluster, identity), record) in callers {
+    for (caller @ (_, identity), record) in callers {
         let Some(code) = record.current_refusal(now) else { continue };
-        names.push(format!("{} in {cluster}", text::caller_name(identity.as_ref())));
+        names.push(name_of(caller));
         reasons.insert(code.title());
         has_workload |= identity.as_ref().is_some_and(|it| it.as_workload().is_some());
     }
@@ -166,4 +177,32 @@ fn refused(callers: &BTreeMap<Caller, CallerRecord>, now: Timestamp) -> Option<R
     let (names, reasons) = (abbreviate(&names, limits::CHECK_NAMES_MAX), Vec::from_iter(reasons));
     let text = format!("{names} {verbs} now refused: {}", reasons.join(", "));
     Some(RefusedCallers { text, has_workload })
+}
+
+/// The recent callers of a service that has lost its name. Their lookups fail, so no gateway sees
+/// whether they still try. Edges need no export, and report their own missing backends.
+fn cut_off(
+    callers: &BTreeMap<Caller, CallerRecord>,
+    service: Option<&CatalogService>,
+    now: Timestamp,
+) -> Option<RefusedCallers> {
+    let verb = match service {
+        Some(service) if service.clusters.values().any(|it| it.exported_by.is_some()) => {
+            return None;
+        }
+        Some(_) => "exports",
+        None => "has",
+    };
+    let recent = callers.iter().filter(|((_, identity), record)| {
+        record.last_served.age(now) < limits::CALLER_CUT_OFF_TIME
+            && !identity.as_ref().is_some_and(SpiffeId::is_edge_caller)
+    });
+    let names: Vec<String> = recent.map(|(caller, _)| name_of(caller)).collect();
+    let listed = abbreviate(&names, limits::CHECK_NAMES_MAX);
+    let text = format!("it recently served {listed}, and no cluster {verb} it any more");
+    (!names.is_empty()).then_some(RefusedCallers { text, has_workload: false })
+}
+
+fn name_of((cluster, identity): &Caller) -> String {
+    format!("{} in {cluster}", text::caller_name(identity.as_ref()))
 }

@@ -20,7 +20,7 @@ pub struct Catalog {
     pub(super) compiled: Compilation,
 }
 
-#[derive(Debug, Clone, PartialEq)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub struct CatalogService {
     pub workspace: Option<ResourceName>,
     pub ports: Vec<ServicePort>,

@@ -10,6 +10,7 @@ use rialto_control::traffic::MetricsWindow;
 use rialto_types::error::Problem;
 use rialto_types::id::{ClusterName, Revision, ServiceName, Timestamp};
 use rialto_types::report::HealthSummary;
+use rialto_types::text::abbreviate;
 use rialto_types::traffic::{ReportingGap, check_window};
 use rialto_types::view::clusters::{ClusterCard, Clusters, ClustersQuery};
 use rialto_types::view::services::{ServiceInClusterCell, ServiceRow};
@@ -76,7 +77,8 @@ impl FederationView {
             let cells = cluster_cells(name, service, &catalog, &health, &gateways, &served);
             (name.clone(), service_row(name, service, &cells, &health, &stats, failures.get(name)))
         };
-        let rows: BTreeMap<ServiceName, ServiceRow> = services.map(row).collect();
+        let mut rows: BTreeMap<ServiceName, ServiceRow> = services.map(row).collect();
+        add_dead_backends(&mut rows, &catalog);
         let mut proportions: BTreeMap<&ClusterName, LevelCounts> = BTreeMap::new();
         for cell in rows.values().flat_map(|row| &row.clusters).filter(|cell| cell.exported) {
             proportions.entry(&cell.name).or_default().add(cell.level);
@@ -114,7 +116,7 @@ impl FederationView {
         let window = self.metrics_window().map(|it| Arc::new(visibility.window(it).into_owned()));
         let mut stats = window.map(|it| ViewMetrics::new(it, &catalog)).unwrap_or_default();
         stats.refused.clone_from(&self.stats.refused);
-        stats.refused.retain(|service, _| catalog.services.contains_key(service));
+        stats.refused.retain(|service, _| visibility.sees_services_in(&service.namespace));
         // A gateway that the user cannot see still serves their services.
         Self::with_gateways(catalog, liveness, stats, self.gateways.clone(), self.now)
     }
@@ -164,11 +166,23 @@ impl FederationView {
         self.stats.window.as_deref()
     }
 
-    /// The services whose callers see failures, or are no longer served.
+    /// The services that are not healthy, or whose health is unknown.
     pub fn failing_services(&self) -> Vec<ServiceRow> {
-        let fails =
-            |row: &&ServiceRow| row.failing_requests.is_some() || row.refused_callers.is_some();
-        self.rows.values().filter(fails).cloned().collect()
+        self.rows
+            .values()
+            .filter(|row| level::needs_attention(row.level))
+            .cloned()
+            .chain(self.missed_services())
+            .collect()
+    }
+
+    /// The services that no longer exist, and that had callers until then.
+    pub(super) fn missed_services(&self) -> impl Iterator<Item = ServiceRow> {
+        let gone = self.stats.refused.keys().filter(|name| !self.rows.contains_key(*name));
+        gone.map(|name| {
+            let service = &catalog::CatalogService::default();
+            service_row(name, service, &[], &BTreeMap::new(), &self.stats, None)
+        })
     }
 
     pub fn clusters(&self, query: &ClustersQuery) -> Result<Clusters, Problem> {
@@ -189,7 +203,8 @@ impl FederationView {
     }
 
     pub(super) fn service_level_counts(&self) -> LevelCounts {
-        LevelCounts::from_levels(self.rows.values().map(|row| row.level))
+        let missed = self.missed_services().map(|row| row.level);
+        LevelCounts::from_levels(self.rows.values().map(|row| row.level).chain(missed))
     }
 
     /// A port's healthy and total endpoints as the cluster's agent reported them, and the report's
@@ -275,9 +290,10 @@ fn service_row(
 ) -> ServiceRow {
     let rates = stats.service_rates(name);
     let refused = stats.refused.get(name);
+    let is_dead = cells.iter().all(|cell| matches!(cell.endpoints, Some((0, _))));
     let problems = [
         refused.map(|refused| level::refusal_level(refused, rates.as_ref())),
-        failure.map(|text| (Level::Degraded, text.clone())),
+        failure.map(|text| (if is_dead { Level::Failing } else { Level::Degraded }, text.clone())),
     ];
     let own = level::service_level(cells, &service.conflicts, rates.as_ref());
     let (level, text) = problems.into_iter().flatten().fold(own, level::add_problem);
@@ -302,6 +318,22 @@ fn service_row(
         ports: text::format_ports(&service.ports),
         rates,
         remote_share: stats.remote_share(name),
+    }
+}
+
+/// A service's own endpoints say nothing about the calls that its routes send elsewhere.
+fn add_dead_backends(rows: &mut BTreeMap<ServiceName, ServiceRow>, catalog: &Catalog) {
+    for (service, backends) in catalog.compiled.routed_services() {
+        let cannot_serve = |backend: &&&ServiceName| {
+            let mut cells = rows.get(**backend).into_iter().flat_map(|row| &row.clusters);
+            cells.all(|cell| !cell.exported || cell.healthy == Some(0))
+        };
+        let dead: Vec<_> = backends.iter().filter(cannot_serve).collect();
+        let Some(row) = rows.get_mut(service) else { continue };
+        if row.level == Level::Healthy && !dead.is_empty() {
+            row.level = if dead.len() == backends.len() { Level::Failing } else { Level::Degraded };
+            row.text = format!("routed to {}, which cannot serve", abbreviate(&dead, 2));
+        }
     }
 }
 

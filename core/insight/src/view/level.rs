@@ -236,6 +236,10 @@ fn shortfall(endpoints: Option<(u32, u32)>) -> Option<String> {
     }
 }
 
+pub(crate) fn needs_attention(level: Level) -> bool {
+    matches!(level, Level::Failing | Level::Degraded | Level::Unknown)
+}
+
 /// Ranks levels by urgency; higher is worse.
 pub(super) fn urgency(level: Level) -> u8 {
     match level {

@@ -46,7 +46,8 @@ impl ReportFixture {
 fn record(words: &[&str]) -> TrafficRecord {
     let [account, service, count, outcome] = words[..] else { panic!("a flow: {words:?}") };
     let (requests, code) = (count.parse().expect("a count"), Code::from_text(outcome));
-    let caller = format!("spiffe://east.rialto/ns/books/sa/{account}");
+    let kind = if account == "edge" { "gateway" } else { "sa" };
+    let caller = format!("spiffe://east.rialto/ns/books/{kind}/{account}");
     let key = TrafficKey {
         service: service.parse().expect("a service"),
         backend: None,
