@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use rialto_control::state::State;
 use rialto_control::state::command::Action;
-use rialto_control::statement_sync::{self, StatementBatch, StatusTracker};
+use rialto_control::statement_sync::{self, IgnoredPolicies, StatementBatch, StatusTracker};
 use rialto_control::{join, status};
 use rialto_types::error::Problem;
 use rialto_types::format::Format;
@@ -50,15 +50,9 @@ impl StatementSession {
         let Some(first) = batches.recv().await else { return };
         let rejections = Rejections::default();
         let receive = async {
-            let mut next = Some(first);
-            while let Some(json) = next {
-                if let Err(problem) = self.handle_batch(&json, &rejections).await {
-                    tracing::warn!(cluster = %self.cluster, %problem, "statements were refused");
-                    self.send(Err(problem_to_status(&problem))).await;
-                    return;
-                }
-                self.reply(ToAgent::StatementsDone(StatementsDone {})).await;
-                next = batches.recv().await;
+            if let Err(problem) = self.receive(first, batches, &rejections).await {
+                tracing::warn!(cluster = %self.cluster, %problem, "statements were refused");
+                self.send(Err(problem_to_status(&problem))).await;
             }
         };
         tokio::select! {
@@ -67,28 +61,61 @@ impl StatementSession {
         }
     }
 
+    async fn receive(
+        &self,
+        mut json: Bytes,
+        mut batches: mpsc::Receiver<Bytes>,
+        rejections: &Rejections,
+    ) -> Result<(), Problem> {
+        let (cluster, state) = (&self.cluster, || self.node.store.copy());
+        let mut ignored = IgnoredPolicies::default();
+        let mut revision = self.node.store.watch();
+        loop {
+            match statement_sync::read_batch(&json) {
+                Ok((batch, skipped)) => {
+                    if skipped > 0 {
+                        tracing::warn!(%cluster, skipped, "skipped unreadable statements");
+                    }
+                    self.handle_batch(&batch, rejections).await?;
+                    ignored.handle_batch(&batch, &state(), cluster);
+                }
+                Err(error) => {
+                    tracing::warn!(%cluster, %error, "skipped an unreadable batch of statements");
+                }
+            }
+            self.reply(ToAgent::StatementsDone(StatementsDone {})).await;
+            json = loop {
+                tokio::select! {
+                    next = batches.recv() => match next {
+                        Some(next) => break next,
+                        None => return Ok(()),
+                    },
+                    Ok(()) = revision.changed(), if !ignored.is_empty() => {}
+                }
+                let batch = ignored.take_storable(&state(), cluster);
+                if !batch.is_empty() {
+                    self.handle_batch(&batch, rejections).await?;
+                    ignored.handle_batch(&batch, &state(), cluster);
+                }
+            };
+        }
+    }
+
     /// Fails only if this agent may not state anything. The agent ends a session in which the
     /// retries take too long.
-    async fn handle_batch(&self, json: &[u8], rejections: &Rejections) -> Result<(), Problem> {
+    async fn handle_batch(
+        &self,
+        batch: &StatementBatch,
+        rejections: &Rejections,
+    ) -> Result<(), Problem> {
         let cluster = &self.cluster;
-        let batch = match statement_sync::read_batch(json) {
-            Ok((batch, 0)) => batch,
-            Ok((batch, skipped)) => {
-                tracing::warn!(%cluster, skipped, "skipped unreadable statements");
-                batch
-            }
-            Err(error) => {
-                tracing::warn!(%cluster, %error, "skipped an unreadable batch of statements");
-                return Ok(());
-            }
-        };
         rejections.send_if_modified(|rejected| {
             let count = rejected.len();
             let is_stated = |key: &Key| batch.stated.iter().any(|it| it.key == *key);
             rejected.retain(|key, _| !batch.withdraws(key) && !is_stated(key));
             rejected.len() < count
         });
-        while let Err(problem) = self.commit_batch(&batch, rejections).await {
+        while let Err(problem) = self.commit_batch(batch, rejections).await {
             // Only an agent that may not state anything gives up.
             self.check_agent(&self.node.store.copy())?;
             tracing::debug!(%cluster, %problem, "statements are not committed yet; retrying");

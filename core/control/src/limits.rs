@@ -69,6 +69,8 @@ pub(crate) const BUDGET_WARNING_PERCENT: usize = 90;
 pub(crate) const PROBLEM_NAMES_MAX: usize = 3;
 /// A workspace's statements may take this many times its budget, so refused ones get a status.
 pub(crate) const BUDGET_STATEMENTS_FACTOR: usize = 2;
+/// Further ones, each of which closes a service: a twentieth of a cluster's statements.
+pub(crate) const BUDGET_DENIALS_MAX: usize = 500;
 /// Refused statements that are tried in vain after one change, which bounds its cost.
 pub(crate) const BUDGET_RETRIES_MAX: usize = 16;
 /// Bytes that compilation adds to a rule, and to an entry of `from`: field names and the origin.

@@ -16,6 +16,7 @@ use crate::compile::problems;
 use crate::state::State;
 
 mod batch;
+mod ignored;
 mod own_status;
 mod silence;
 mod statuses;
@@ -23,6 +24,7 @@ mod statuses;
 pub use batch::{
     BatchBudget, KindListing, StatementBatch, differences, halves, read_batch, within_size_limit,
 };
+pub use ignored::IgnoredPolicies;
 pub use own_status::{CONTROLLER, is_own, status_without_agent};
 pub use silence::{AgentObservation, SilenceTracker};
 pub use statuses::{StatusBatch, StatusTracker, keep_served, stored_statuses};

@@ -110,6 +110,10 @@ impl State {
         })
     }
 
+    pub(crate) fn is_stated_by(&self, cluster: &ClusterName, key: &Key) -> bool {
+        self.statements.claim(cluster, key).is_some()
+    }
+
     /// Whether the cluster's agent is recorded as unreachable.
     pub fn is_silent(&self, cluster: &ClusterName) -> bool {
         self.statements.silent.contains(cluster)

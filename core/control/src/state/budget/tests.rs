@@ -3,6 +3,7 @@ use rialto_types::snapshot::SnapshotEntry;
 use super::*;
 use crate::compile::Compilation;
 use crate::size::json_bytes;
+use crate::statement_sync::{IgnoredPolicies, StatementBatch};
 use crate::testing::session::StateFixture;
 
 fn two_teams(format: u8) -> StateFixture {
@@ -104,6 +105,18 @@ fn one_workspace_cannot_take_all_statements_of_a_cluster() {
     fixture.run(&format!("state east {}", policy("a/late", 1)));
     expect(fixture, "call b a/web", "AccessPolicy `a/late`");
     expect(fixture, &format!("state east {}", policy("a/later", 1)), "is ignored");
+
+    // The ignored one is stated again as soon as nothing else closes the service.
+    let east = &"east".parse().expect("a cluster");
+    let late = fixture.state.statements_of(east).find(|it| it.key.name.as_str() == "late");
+    let mut later = late.expect("stored").clone();
+    later.key.name = "later".parse().expect("a name");
+    let batch = StatementBatch { stated: vec![later], ..StatementBatch::default() };
+    let mut ignored = IgnoredPolicies::default();
+    ignored.handle_batch(&batch, &fixture.state, east);
+    assert!(ignored.take_storable(&fixture.state, east).is_empty());
+    fixture.run(r#"put Workspace a {"namespaces": ["a"]}"#);
+    assert_eq!(ignored.take_storable(&fixture.state, east), batch);
 }
 
 #[test]

@@ -135,7 +135,8 @@ impl State {
         with_source(self.resolve(record, at), &source)
     }
 
-    fn why_not_stored(&self, cluster: &ClusterName, statement: &Statement) -> Option<String> {
+    /// Why a statement would be ignored, if it would.
+    pub fn why_not_stored(&self, cluster: &ClusterName, statement: &Statement) -> Option<String> {
         let key = &statement.key;
         if !STATED_KINDS.contains(&key.kind) || key.namespace.is_none() {
             return Some("a cluster can state only routes and policies in a namespace".into());
@@ -143,7 +144,8 @@ impl State {
         if !self.statements.objects.contains_key(key)
             && let Some(left) = self.statement_allowance(cluster, key)
             && left.statements == 0
-            && !(self.may_state(cluster, key)
+            && !(left.admits_denials
+                && self.may_state(cluster, key)
                 && targets_of(statement).iter().any(|it| self.needs_denial(cluster, it)))
         {
             return Some(format!("workspace:{} is far over its budget of objects", left.workspace));
@@ -154,8 +156,7 @@ impl State {
             .then(|| format!("cluster {cluster} has {max} statements, and no more are allowed"))
     }
 
-    /// Whether ignoring an AccessPolicy could leave the service open. One refused policy closes it,
-    /// so a workspace exceeds its allowance by at most one statement for each of its services.
+    /// Whether ignoring an AccessPolicy could leave the service open. One refused policy closes it.
     fn needs_denial(&self, cluster: &ClusterName, service: &ServiceName) -> bool {
         let mut referrers = self.referrers(&Reference::Service(service.clone()));
         let is_denial = |key: Key| {

@@ -15,6 +15,8 @@ use crate::state::{ApplyContext, ApplyError, Effect, State};
 pub(super) struct StatementAllowance<'a> {
     pub(super) workspace: &'a ResourceName,
     pub(super) statements: usize,
+    /// Whether a further AccessPolicy may be stored to close its targets.
+    pub(super) admits_denials: bool,
     pub(super) bytes: usize,
 }
 
@@ -33,9 +35,11 @@ impl State {
         let (count, bytes) = own.fold((0, 0), |sum, it| (sum.0 + it.0, sum.1 + it.1));
         let left = |max: usize, used| (max * limits::BUDGET_STATEMENTS_FACTOR).saturating_sub(used);
         // A small budget still leaves room to tell its team what was refused.
+        let (max, used) = (objects_max.max(limits::BUDGET_OBJECTS_DEFAULT), objects.max(count));
         Some(StatementAllowance {
             workspace,
-            statements: left(objects_max.max(limits::BUDGET_OBJECTS_DEFAULT), objects.max(count)),
+            statements: left(max, used),
+            admits_denials: left(max, used.saturating_sub(limits::BUDGET_DENIALS_MAX)) > 0,
             bytes: left(bytes_max.max(limits::BUDGET_BYTES_DEFAULT), bytes),
         })
     }
