@@ -49,7 +49,10 @@ impl PeerState {
     pub(super) fn wait_deadline(&self, now: Instant) -> Option<Instant> {
         self.address.as_ref()?;
         if self.connections.iter().any(PeerConnection::is_usable) {
-            return self.dial_deadline.filter(|until| now < *until && self.has_only_suspects());
+            let until =
+                self.dial_deadline.filter(|until| now < *until && self.has_only_suspects())?;
+            // A reply clears the suspicion without an event.
+            return Some(until.min(now + limits::TUNNEL_TICK));
         }
         if self.connections.iter().any(|entry| entry.connection.is_closed() || entry.is_borrowed())
         {
