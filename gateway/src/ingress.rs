@@ -163,6 +163,12 @@ impl IngressListeners {
         self.unserved = unserved;
         let may_share = tables.snapshot.is_upgrading();
         self.open.retain(|address, listener| {
+            if listener.is_contested()
+                && let Ok(claim) =
+                    PortClaim::acquire(*address, &listener.target.owner.service, false)
+            {
+                listener.claim = claim;
+            }
             let is_wanted = wanted.get(address).is_some_and(|(owner, port)| {
                 *owner == listener.target.owner && *port == listener.target.port
             }) && (may_share || !listener.is_contested());
