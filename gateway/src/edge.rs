@@ -235,8 +235,7 @@ impl EdgeView {
         let findings = unbound.chain(certificates).chain(missing.map(finding));
         let dead = dead_backends(local, table).into_iter().take(limits::EDGE_FINDINGS_MAX);
         let dead = dead.map(|service| {
-            let text =
-                format!("Gateway {} routes to it, and it has no healthy endpoint", table.gateway);
+            let text = "an edge routes to it, and it has no healthy endpoint";
             Finding::new(&format!("service {service}"), FindingLevel::Failed, text)
                 .with_fix("start its workloads; a ServiceImport as the backend would fail over")
                 .with_owner(FindingOwner::Service(service.clone()))

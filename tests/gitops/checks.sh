@@ -333,7 +333,8 @@ left_in_federation() {
     done
     r status
     checked
-  } | grep -E 'bookstore|productpage|reviews|backends|public' || echo "nothing is left"
+  } | grep -v "it recently served" | grep -E 'bookstore|productpage|reviews|backends|public' ||
+    echo "nothing is left"
 }
 
 check_delete() {

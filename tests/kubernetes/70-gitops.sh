@@ -194,7 +194,11 @@ done
 r delete rolebinding store-gitops >/dev/null
 r delete role gitops >/dev/null
 r delete workspace store >/dev/null
-no_trace() { ! { r get services; checked; k "$EAST" get services -A -o yaml; } 2>&1 | grep -w store && echo "no trace"; }
+# Only the warning about its recent callers stays for a while.
+no_trace() {
+  ! { r get services; checked; k "$EAST" get services -A -o yaml; } 2>&1 |
+    grep -v "it recently served" | grep -w store && echo "no trace"
+}
 until_has "no trace" no_trace
 are_ready "$EAST"
 step "deleting the directory from both clusters leaves no trace"

@@ -157,7 +157,7 @@ impl DiagnosticsService {
         let over = TrafficQuery::default().window()?;
         let items = priority.run_blocking(move || {
             let mut failing = federation.failing_services();
-            failing.retain(|row| visibility.sees_services_in(&row.namespace));
+            failing.retain(|row| visibility.reads_services_in(&row.namespace));
             let window = federation.metrics_window().map(|it| visibility.window(it));
             let mut seen = CheckInput {
                 status,

@@ -97,7 +97,7 @@ impl Visibility {
     }
 
     /// Unlike `sees_services_in`, also for a namespace that has no service, such as a Gateway's.
-    fn reads_services_in(&self, namespace: &Namespace) -> bool {
+    pub fn reads_services_in(&self, namespace: &Namespace) -> bool {
         self.namespaces.is_none() || self.permissions.may_read_services(&self.whole, namespace)
     }
 

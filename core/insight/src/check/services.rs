@@ -104,7 +104,8 @@ fn failing_requests(name: &str, row: &ServiceRow) -> Option<CheckOutcome> {
 fn refused_callers(name: &str, row: &ServiceRow) -> Option<CheckOutcome> {
     let text = format!("{name}: {}", row.refused_callers.as_ref()?);
     let fix = if row.clusters.is_empty() {
-        "`rialto history` shows when it went; restore it, or stop its callers".into()
+        let minutes = limits::CALLER_CUT_OFF_TIME.as_secs() / 60;
+        format!("restore it if they need it; this ends {minutes} minutes after their last call")
     } else {
         format!(
             "`rialto describe service {name}` shows its policies, `rialto history` what changed; \

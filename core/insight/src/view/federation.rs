@@ -116,7 +116,7 @@ impl FederationView {
         let window = self.metrics_window().map(|it| Arc::new(visibility.window(it).into_owned()));
         let mut stats = window.map(|it| ViewMetrics::new(it, &catalog)).unwrap_or_default();
         stats.refused.clone_from(&self.stats.refused);
-        stats.refused.retain(|service, _| visibility.sees_services_in(&service.namespace));
+        stats.refused.retain(|service, _| visibility.reads_services_in(&service.namespace));
         // A gateway that the user cannot see still serves their services.
         Self::with_gateways(catalog, liveness, stats, self.gateways.clone(), self.now)
     }
