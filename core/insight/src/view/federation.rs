@@ -202,9 +202,12 @@ impl FederationView {
         gaps
     }
 
+    pub(super) fn service_levels(&self) -> impl Iterator<Item = Level> {
+        self.rows.values().map(|row| row.level).chain(self.missed_services().map(|row| row.level))
+    }
+
     pub(super) fn service_level_counts(&self) -> LevelCounts {
-        let missed = self.missed_services().map(|row| row.level);
-        LevelCounts::from_levels(self.rows.values().map(|row| row.level).chain(missed))
+        LevelCounts::from_levels(self.service_levels())
     }
 
     /// A port's healthy and total endpoints as the cluster's agent reported them, and the report's

@@ -126,7 +126,7 @@ impl FederationView {
         if !has_leader(&self.liveness.members) {
             return Level::Failing;
         }
-        let services = self.rows.values().map(|row| row.level);
+        let services = self.service_levels();
         let clusters = self.cards.values().map(|card| card.level);
         // Drained and unexported states are intentional.
         let levels = services
@@ -145,7 +145,7 @@ impl FederationView {
         }
         let services = self.service_level_counts();
         // Unexported services do not count.
-        let exported = self.rows.len() - services.idle as usize;
+        let exported = (services.total() - services.idle) as usize;
         let all = text::pluralize(exported, "service", "services");
         let mut parts = Vec::new();
         let counts = [
