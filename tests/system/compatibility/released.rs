@@ -210,9 +210,12 @@ fn an_earlier_gateway_follows_statements_and_weights_and_denies_under_jwt() -> a
         let file = setup.write("jwt.yaml", &policy("AccessPolicy", home, spec))?;
         setup.rialto(&["apply", "-f", &file, "--take-over", "--wait"])?;
     }
+    // The release that added this command also verifies tokens.
+    let verifies = has_command(&released, "who-can-call")?;
+    let (without, with) = if verifies { ("401", "200") } else { ("403", "403") };
     for caller in ["west", "vms"] {
-        expect_status(&setup, (caller, "west"), "", "403")?;
-        expect_status(&setup, (caller, "west"), token, "403")?;
+        expect_status(&setup, (caller, "west"), "", without)?;
+        expect_status(&setup, (caller, "west"), token, with)?;
         expect_status(&setup, (caller, "vms"), "", "401")?;
         expect_status(&setup, (caller, "vms"), token, "200")?;
         setup.expect_page(caller, SHARED)?;
@@ -222,7 +225,11 @@ fn an_earlier_gateway_follows_statements_and_weights_and_denies_under_jwt() -> a
 
 /// The first release has no routes to a single cluster. They were added together with rollouts.
 fn follows_cluster_weights(program: &str) -> anyhow::Result<bool> {
-    let help = std::process::Command::new(program).args(["rollout", "--help"]).output()?;
+    has_command(program, "rollout")
+}
+
+fn has_command(program: &str, command: &str) -> anyhow::Result<bool> {
+    let help = std::process::Command::new(program).args([command, "--help"]).output()?;
     Ok(help.status.success())
 }
 
