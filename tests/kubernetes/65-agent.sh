@@ -65,9 +65,8 @@ if [ -e "/run/netns/$box" ]; then
   nsenter --net="/run/netns/$box" nft "add table ip deaf
     add chain ip deaf in { type filter hook prerouting priority -400; }
     add rule ip deaf in ip saddr $(of_pod podIP) tcp dport { 443, 6443 } drop"
-  at=$EPOCHREALTIME
   until_has terminated of_pod 'containerStatuses[0].lastState'
-  step "an agent that alone lost the API server stops after $(since "$at")"
+  step "an agent that alone lost the API server stops"
   scale_details 3
   nsenter --net="/run/netns/$box" nft delete table ip deaf
   scale_details 2

@@ -86,10 +86,11 @@ step "the API server rejects common mistakes; another one leaves the last valid 
 # Like Helm 3, `kubectl patch` does not ask for strict validation. Both clusters get the mistake,
 # because one valid version would keep denying the guest.
 for config in "$EAST" "$WEST"; do
-  edit_policy "$config" rap/web-buyers '{"rules": [{"form": [{"clusters": ["east"]}]}]}' >/dev/null
+  expect "lost its last caller" edit_policy "$config" rap/web-buyers '{"rules": [{"form": [{"clusters": ["east"]}]}]}'
+  edit_policy "$config" rap/web-buyers '{"rules": [{"from": [{"clusters": ["east"]}], "too": [{"methods": ["PUT"]}]}]}' >/dev/null
   until_has "Invalid Served Served Served" reasons "$config"
 done
-expect "form" in_store "$EAST" get rap -o wide
+expect "too" in_store "$EAST" get rap -o wide
 expect "403" fetch "$EAST" guest
 expect "version 1" fetch "$EAST" buyer
 for config in "$EAST" "$WEST"; do k "$config" apply -k "$example" >/dev/null; done
