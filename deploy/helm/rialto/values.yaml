@@ -146,6 +146,8 @@ edge:
   className: rialto
   # Pods of each Gateway; null in a values file leaves the number to an autoscaler.
   replicas: 2
+  # A node drain evicts one pod of a Gateway at a time. Turn it off if you have your own budget.
+  disruptionBudget: true
   # Fields of each Gateway's Service spec.
   service:
     type: LoadBalancer

@@ -21,6 +21,7 @@ pub(super) enum EdgeKind {
     Secret,
     ServiceAccount,
     Service,
+    PodDisruptionBudget,
     Deployment,
 }
 
@@ -28,8 +29,13 @@ const GATEWAY_API: &str = "/apis/gateway.networking.k8s.io/v1";
 
 impl EdgeKind {
     /// The kinds that the agent creates for a Gateway.
-    pub(super) const OWNED: [Self; 4] =
-        [Self::Secret, Self::ServiceAccount, Self::Service, Self::Deployment];
+    pub(super) const OWNED: [Self; 5] = [
+        Self::Secret,
+        Self::ServiceAccount,
+        Self::Service,
+        Self::PodDisruptionBudget,
+        Self::Deployment,
+    ];
 
     /// The name, the API's path and the plural.
     fn names(self) -> (&'static str, &'static str, &'static str) {
@@ -42,6 +48,9 @@ impl EdgeKind {
             Self::Secret => ("Secret", "/api/v1", "secrets"),
             Self::ServiceAccount => ("ServiceAccount", "/api/v1", "serviceaccounts"),
             Self::Service => ("Service", "/api/v1", "services"),
+            Self::PodDisruptionBudget => {
+                ("PodDisruptionBudget", "/apis/policy/v1", "poddisruptionbudgets")
+            }
             Self::Deployment => ("Deployment", "/apis/apps/v1", "deployments"),
         }
     }
@@ -85,17 +94,19 @@ impl Source {
             | EdgeKind::Namespace => "",
             EdgeKind::ConfigMap => "labelSelector=rialto.dev/edge-parameters&",
             EdgeKind::Secret => "fieldSelector=type%3Dkubernetes.io/tls&",
-            EdgeKind::ServiceAccount | EdgeKind::Service | EdgeKind::Deployment => {
-                "labelSelector=app.kubernetes.io/name%3Drialto-edge&"
-            }
+            EdgeKind::ServiceAccount
+            | EdgeKind::Service
+            | EdgeKind::PodDisruptionBudget
+            | EdgeKind::Deployment => "labelSelector=app.kubernetes.io/name%3Drialto-edge&",
         };
         Collection {
             name: self.kind.as_str(),
             paths,
             filter,
             may_be_missing: true,
-            // A deleted namespace takes the agent's Role with it.
-            may_be_forbidden: self.kind == EdgeKind::Secret,
+            // A deleted namespace takes the agent's Role with it, and earlier charts grant no
+            // access to budgets.
+            may_be_forbidden: matches!(self.kind, EdgeKind::Secret | EdgeKind::PodDisruptionBudget),
             identify: EdgeObject::identify,
         }
     }
@@ -164,6 +175,7 @@ impl EdgeCache {
             EdgeKind::ConfigMap,
             EdgeKind::ServiceAccount,
             EdgeKind::Service,
+            EdgeKind::PodDisruptionBudget,
             EdgeKind::Deployment,
         ];
         let cluster_wide = cluster_wide.map(|kind| Source { kind, namespace: Box::default() });

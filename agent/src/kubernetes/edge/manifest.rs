@@ -41,6 +41,8 @@ pub struct EdgePodsConfig {
     pub log: Option<String>,
     /// `None` leaves the number to an autoscaler.
     pub replicas: Option<u32>,
+    /// Whether a node drain evicts only one of a Gateway's pods at a time.
+    pub disruption_budget: bool,
     /// The namespaces in which the agent may read and write Secrets.
     pub secret_namespaces: Vec<Namespace>,
 }
@@ -99,6 +101,20 @@ impl Manifests<'_> {
         spec["ports"] = ports.into_iter().map(port).collect();
         let metadata = self.metadata(&edge_object_name(self.name));
         json!({"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": spec})
+    }
+
+    pub(super) fn disruption_budget(&self) -> Value {
+        json!({
+            "apiVersion": "policy/v1",
+            "kind": "PodDisruptionBudget",
+            "metadata": self.metadata(&edge_object_name(self.name)),
+            "spec": {
+                "maxUnavailable": 1,
+                // A Gateway whose pods never become ready must not block a drain.
+                "unhealthyPodEvictionPolicy": "AlwaysAllow",
+                "selector": {"matchLabels": self.selector()},
+            },
+        })
     }
 
     /// A copy of another namespace's Secret, since a pod mounts only those of its own.

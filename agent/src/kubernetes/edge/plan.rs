@@ -133,6 +133,9 @@ fn objects<'a>(
     }
     objects.push((EdgeKind::ServiceAccount, manifests.service_account()));
     objects.push((EdgeKind::Service, manifests.service(table, context.config)));
+    if context.config.disruption_budget {
+        objects.push((EdgeKind::PodDisruptionBudget, manifests.disruption_budget()));
+    }
     objects.push((EdgeKind::Deployment, manifests.deployment(secrets, context)));
     let with_path = |(kind, object): (EdgeKind, Value)| {
         let name = object["metadata"]["name"].as_str().unwrap_or_default();

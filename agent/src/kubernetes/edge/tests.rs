@@ -161,6 +161,16 @@ fn a_stopping_pod_stays_in_service_for_its_handover_and_may_finish_its_drain() {
 }
 
 #[test]
+fn a_disruption_budget_covers_the_pods_of_one_gateway() {
+    let mut cache = cluster(&[]);
+    put(&mut cache, EdgeKind::Gateway, gateway(json!({"name": "shop"})));
+    let config = EdgePodsConfig { disruption_budget: true, ..EdgePodsConfig::default() };
+    let objects = objects(&planned_with(&cache, &config, 0));
+    assert_eq!(kinds(&objects[2..]), ["PodDisruptionBudget", "Deployment"]);
+    assert_eq!(objects[2]["spec"]["selector"], objects[3]["spec"]["selector"]);
+}
+
+#[test]
 fn a_class_is_accepted_with_sorted_features() {
     let plan = planned(&cluster(&[]), 0);
     let path = "/apis/gateway.networking.k8s.io/v1/gatewayclasses/rialto";

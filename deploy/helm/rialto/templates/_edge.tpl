@@ -30,5 +30,6 @@
 {{- $_ := set $settings "service" ($edge.service | default dict) }}
 {{- $_ = set $settings "secretNamespaces" ($edge.secretNamespaces | default list) }}
 {{- $_ = set $settings "replicas" $edge.replicas }}
+{{- $_ = set $settings "disruptionBudget" (ne (toString $edge.disruptionBudget) "false") }}
 {{- toJson $settings }}
 {{- end }}

@@ -31,6 +31,9 @@ rules:
   resources: [configmaps]
   verbs: [list, watch]
 # Each Gateway gets these in its own namespace.
+- apiGroups: [policy]
+  resources: [poddisruptionbudgets]
+  verbs: [get, list, watch, create, patch, delete]
 - apiGroups: [apps]
   resources: [deployments]
   verbs: [get, list, watch, create, patch, delete]
