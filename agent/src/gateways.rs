@@ -85,7 +85,20 @@ impl GatewayTracker {
         known.advertised = advertised;
         known.streams.push(advertised);
         known.forget_at = None;
+        self.forget_renamed();
         true
+    }
+
+    /// Forgets the disconnected gateways whose address a connected one has. The control plane would
+    /// refuse the whole report.
+    fn forget_renamed(&mut self) {
+        let open = self.known.values().flat_map(|known| &known.streams);
+        let taken: Vec<SocketAddr> =
+            open.filter_map(|it| it.address).filter(|it| !it.ip().is_unspecified()).collect();
+        self.known.retain(|_, known| {
+            !known.streams.is_empty()
+                || known.advertised.address.is_none_or(|it| !taken.contains(&it))
+        });
     }
 
     pub fn handle_disconnected(&mut self, id: &InstanceId, advertised: Advertised, now: Instant) {
@@ -97,6 +110,7 @@ impl GatewayTracker {
             Some(newest) => known.advertised = *newest,
             None => known.forget_at = Some(now + limits::GATEWAY_RETENTION),
         }
+        self.forget_renamed();
     }
 
     /// The ids that gateways at different addresses share. Only the newest of them is announced.

@@ -84,3 +84,12 @@ fn a_duplicate_gateway_id_is_reported_and_the_first_returns_when_it_ends() {
     assert_eq!(gateways.duplicate_ids().count(), 0);
     assert_eq!(gateways.advertised(), [(id(1), address(1))].into());
 }
+
+#[test]
+fn a_renamed_gateway_replaces_its_earlier_name_at_once() {
+    let now = Instant::now();
+    let stored = [(id(1), address(1)), (id(2), address(2))];
+    let mut gateways = GatewayTracker::restore(stored.into(), now);
+    assert!(gateways.handle_connected(id(3), address(1)));
+    assert_eq!(gateways.advertised(), [(id(2), address(2)), (id(3), address(1))].into());
+}
