@@ -27,7 +27,7 @@ use rialto_wire::enroll::{self, IdentityDir, PeerAddresses};
 use rialto_wire::grpc::control_client::ControlClient;
 use rialto_wire::grpc::{Credentials, IssueRequest, status_to_problem};
 use rialto_wire::identity::{self, ClientAuth, ExpectedPeer, Identity};
-use rialto_wire::transport;
+use rialto_wire::{reload, transport};
 use tokio::net::{TcpListener, TcpSocket, UnixListener};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
@@ -76,7 +76,7 @@ async fn bind_and_serve(config: Config, stop: CancellationToken) -> anyhow::Resu
     config.check()?;
     check_files(&config).await?;
     let listeners = AgentListeners::bind(&config)?;
-    let admin_listener = TcpListener::bind(config.admin)
+    let admin_listener = reload::sockets::listen(config.admin)
         .await
         .with_context(|| format!("cannot listen on the admin address `{}`", config.admin))?;
     let admin = admin_listener.local_addr()?;
@@ -93,6 +93,11 @@ async fn bind_and_serve(config: Config, stop: CancellationToken) -> anyhow::Resu
         entered = acquire_identity(&config, &dir, in_cluster.as_ref(), standby) => entered?,
         () = stop.cancelled() => return Ok(()),
     };
+    // A cluster has one agent at a time.
+    reload::report_ready();
+    if stop.run_until_cancelled(reload::owned()).await.is_none() {
+        return Ok(());
+    }
     let identity =
         Identity::new(enrolled.svid, enrolled.bundle).with_grace(config.certificate_grace);
     if let (Some(kube), Some(election)) = (&in_cluster, election) {
@@ -135,7 +140,7 @@ struct RunningAgent {
 impl RunningAgent {
     fn start(
         config: &Config,
-        listeners: AgentListeners,
+        mut listeners: AgentListeners,
         joined: Joined<'_>,
         mut tasks: JoinSet<&'static str>,
         stop: &CancellationToken,
@@ -158,8 +163,8 @@ impl RunningAgent {
             components: component_findings.subscribe(),
         };
         start_link(&mut tasks, config, &joined, &outputs, findings, &control);
-        let link = control.link.subscribe();
-        let fleet = fleet::start(&mut tasks, config, &joined, &metrics, &cluster_findings, link)?;
+        let inputs = (control.link.subscribe(), listeners.registration.take());
+        let fleet = fleet::start(&mut tasks, config, &joined, &metrics, &cluster_findings, inputs)?;
         if let Some(kube) = in_cluster {
             kube.stop_when_replaced(&mut tasks, outputs.table.subscribe(), config.listen.port());
             kube.start_diagnostics(&mut tasks, outputs.unaddressed.subscribe(), cluster_findings);
@@ -374,6 +379,7 @@ struct AgentListeners {
     local: UnixListener,
     /// Bound but not listening: an agent that waits for the Lease must refuse gateways immediately.
     tls: TcpSocket,
+    registration: Option<TcpListener>,
     address: SocketAddr,
     /// The uid that owns the socket file, which is the agent's own.
     user: u32,
@@ -396,7 +402,8 @@ impl AgentListeners {
         let tls = transport::bind(config.listen)
             .with_context(|| format!("cannot listen on `{}`", config.listen))?;
         let address = tls.local_addr()?;
-        Ok(Self { local, tls, address, user })
+        let registration = fleet::listen_for_registrations(config)?;
+        Ok(Self { local, tls, registration, address, user })
     }
 
     /// Serves the cluster's gateways and DNS proxies, on the local socket and over TLS.

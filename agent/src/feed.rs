@@ -396,7 +396,7 @@ impl TableSubscriber {
         }
         let is_gateway = self.role == Role::Gateway;
         let has_address = !hello.advertise.is_empty() || !hello.advertise_tcp.is_empty();
-        if self.gateway.is_some() || !(is_gateway || has_address) {
+        if hello.is_replaced || self.gateway.is_some() || !(is_gateway || has_address) {
             return Ok(());
         }
         let refusal = match (self.role, parse_advertised(&hello)) {

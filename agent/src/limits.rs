@@ -222,9 +222,11 @@ pub(crate) const GATEWAY_ADDRESSES_MAX: usize = 16;
 
 // agent in Kubernetes
 
-/// The interval and timeout for resolving a load balancer's host name. Its records have a TTL of
-/// about a minute.
-pub(crate) const HOST_LOOKUP_INTERVAL: Duration = Duration::from_secs(30);
+/// Probes of one address of a load balancer, and the time for each. Packets may be lost.
+pub(crate) const HOST_PROBE_ATTEMPTS: u32 = 3;
+pub(crate) const HOST_PROBE_TIMEOUT: Duration = Duration::from_millis(500);
+/// The interval and timeout for resolving a load balancer's host name and probing its addresses.
+pub(crate) const HOST_LOOKUP_INTERVAL: Duration = Duration::from_secs(10);
 pub(crate) const HOST_LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 /// The interval of cluster diagnostics. An operator who fixed something checks again soon.
 pub(crate) const DIAGNOSE_INTERVAL: Duration = Duration::from_secs(15);

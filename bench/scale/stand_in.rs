@@ -302,6 +302,7 @@ impl Subscriber {
     fn hello(&self) -> SubscriberHello {
         let have = self.hashes.clone().into_iter().map(|(name, hash)| EntryName { name, hash });
         SubscriberHello {
+            replaced_generation: 0,
             revision: self.revision,
             have: have.collect(),
             version: VERSION.into(),

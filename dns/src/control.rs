@@ -22,6 +22,7 @@ use rialto_types::snapshot::Snapshot;
 use rialto_wire::admin::{self, Admin};
 use rialto_wire::enroll::{self, IdentityDir, LocalComponent};
 use rialto_wire::identity::Identity;
+use rialto_wire::reload::sockets;
 use rialto_wire::subscribe::{self, ConfigHandler, HandlerError, UsedImports};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
@@ -64,7 +65,7 @@ async fn serve(
     tls_listeners: Vec<TcpListener>,
     stopping: CancellationToken,
 ) -> anyhow::Result<()> {
-    let admin = TcpListener::bind(config.admin)
+    let admin = sockets::listen(config.admin)
         .await
         .with_context(|| format!("cannot listen on the admin address {}", config.admin))?;
 
@@ -240,7 +241,7 @@ async fn bind_tls(config: &Config) -> anyhow::Result<Vec<TcpListener>> {
     }
     let mut listeners = Vec::with_capacity(config.listen_tls.len());
     for address in &config.listen_tls {
-        let bound = TcpListener::bind(address).await;
+        let bound = sockets::listen(*address).await;
         listeners.push(bound.with_context(|| format!("cannot listen on `{address}` for TLS"))?);
     }
     Ok(listeners)

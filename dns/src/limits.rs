@@ -80,3 +80,6 @@ pub(crate) const DNS_STARTUP_WAIT_MAX: Duration = Duration::from_secs(2);
 /// clients cache the negative answer.
 pub(crate) const DNS_UNKNOWN_SERVICES_MAX: usize = 4_096;
 pub(crate) const DNS_UNKNOWN_SERVICE_TIME: Duration = Duration::from_secs(5);
+
+/// How long a thread waits for a datagram before it checks whether a reload has replaced it.
+pub(crate) const DNS_READ_TIME_MAX: Duration = Duration::from_secs(1);

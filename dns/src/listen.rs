@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use crate::limits;
 use nix::sys::socket::{setsockopt, sockopt};
+use rialto_wire::reload::sockets;
 use socket2::SockRef;
 use tokio::net::TcpListener;
 
@@ -53,7 +54,7 @@ impl DnsListener {
         let udp = DnsUdpSocket::bind(address, socket_count())?;
         udp[0].check_receive_buffer()?;
         let address = udp[0].address()?;
-        let tcp = TcpListener::bind(address).await?;
+        let tcp = sockets::listen(address).await?;
         Ok(Self { address, udp: udp.into_iter().map(Arc::new).collect(), tcp })
     }
 }

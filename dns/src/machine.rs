@@ -16,6 +16,7 @@ use rialto_routing::answer::RoutedFamilies;
 use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::id::InstanceId;
 use rialto_types::snapshot::Snapshot;
+use rialto_wire::reload;
 use tokio::sync::watch;
 use tokio::time::MissedTickBehavior;
 
@@ -71,8 +72,11 @@ impl HostMonitor {
     pub(crate) async fn watch(self) {
         let mut ticks = tokio::time::interval(limits::HOST_POLL_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut is_ready = false;
         loop {
             ticks.tick().await;
+            let has_zone =
+                self.zone.current().snapshot.is_some() && self.zone.current().table.is_some();
             let discovery = self.discovery.clone();
             let snapshot = self.zone.current().snapshot.clone();
             let is_colocated = self.is_colocated;
@@ -88,6 +92,10 @@ impl HostMonitor {
             };
             if let Ok(status) = tokio::task::spawn_blocking(poll).await {
                 self.apply(status);
+            }
+            // Only now is it known which address families the answers may have.
+            if has_zone && !std::mem::replace(&mut is_ready, true) {
+                reload::report_ready();
             }
         }
     }

@@ -71,6 +71,9 @@ pub struct Config {
     /// the default here leaves 5 s for closing.
     #[serde(default = "drain_default", with = "duration")]
     pub drain_time_max: Duration,
+    /// After a reload, the old process serves its open flows for this long, and then shuts down.
+    #[serde(default = "reload_drain_default", with = "duration")]
+    pub reload_drain_time_max: Duration,
     /// How long expired certificates of known components are still trusted. Certificates cannot be
     /// renewed while the control plane is down.
     #[serde(default = "certificate_grace_default", with = "duration")]
@@ -108,6 +111,9 @@ pub struct TunnelConfig {
     /// round trip, but the connection cannot fail over if that gateway dies or stalls meanwhile.
     #[serde(default)]
     pub early_data: bool,
+    /// How long open flows wait for a peer that has stopped responding.
+    #[serde(default = "outage_default", with = "duration")]
+    pub outage_max: Duration,
 }
 
 /// How connections of local workloads reach the gateway.
@@ -148,6 +154,8 @@ pub enum Error {
     Http(#[from] InvalidLimit),
     #[error("tunnel.mtuMax is {0}; it must be from 1,200 (RFC 9000) to 8,972 (jumbo frames)")]
     Mtu(u16),
+    #[error("tunnel.outageMax must be from 1s to 10m")]
+    Outage,
     #[error("workers is {0}; it must be from 1 to {max}", max = limits::WORKERS_MAX)]
     Workers(usize),
     #[error("tunnel.sendWindowBytes is {0}; it must be at least 65,536")]
@@ -219,6 +227,11 @@ impl Config {
         if !(1_200..=8_972).contains(&mtu_max) {
             return Err(Error::Mtu(mtu_max));
         }
+        if !(limits::PEER_SILENCE_MIN..=limits::OUTAGE_CONFIGURED_MAX)
+            .contains(&self.tunnel.outage_max)
+        {
+            return Err(Error::Outage);
+        }
         if let Some(origin) = self.jwks.invalid_origin() {
             return Err(Error::JwksOrigin(origin.into()));
         }
@@ -282,6 +295,7 @@ impl Config {
             stray_datagrams: Arc::clone(&metrics.stray_datagrams),
             budget: metrics.memory.clone(),
             mtu_max: self.tunnel.mtu_max,
+            outage_max: self.tunnel.outage_max,
             send_window_bytes: self.tunnel.send_window_bytes,
             ..quic::QuicOptions::new(self.tunnel.listen)
         };
@@ -290,6 +304,7 @@ impl Config {
             is_outbound_only: self.tunnel.outbound_only,
             proxy: HttpProxy::installed(),
             quic,
+            ..TunnelOptions::new(self.tunnel.listen)
         }
     }
 }
@@ -300,6 +315,14 @@ fn admin_default() -> SocketAddr {
 
 pub(crate) fn drain_default() -> Duration {
     Duration::from_secs(25)
+}
+
+pub(crate) fn reload_drain_default() -> Duration {
+    limits::RELOAD_DRAIN_TIME_DEFAULT
+}
+
+fn outage_default() -> Duration {
+    limits::OUTAGE_MAX_DEFAULT
 }
 
 pub(crate) fn certificate_grace_default() -> Duration {

@@ -35,11 +35,12 @@ use rialto_wire::control_plane::ControlPlaneNodes;
 use rialto_wire::enroll::{self, IdentityDir, LocalComponent};
 use rialto_wire::grpc::Routing;
 use rialto_wire::identity::{Identity, TrustBundle};
+use rialto_wire::reload;
 use rialto_wire::subscribe::{self, ConfigHandler, HandlerError, UsedImports};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
-use tokio::task::JoinSet;
-use tokio::time::{Instant, MissedTickBehavior, interval_at, timeout};
+use tokio::task::{JoinError, JoinSet};
+use tokio::time::{Instant, MissedTickBehavior, interval_at};
 use tokio_util::sync::CancellationToken;
 
 use crate::config::Config;
@@ -51,13 +52,17 @@ use crate::quota::LocalQuotas;
 use crate::shared::Tables;
 use crate::worker::{self, Worker, WorkerGroup, WorkerOptions};
 use crate::workers::{Stopping, WorkerThreads, Workers};
-use crate::{handover, limits, traffic};
+use crate::{limits, traffic};
 
 mod anchors;
+mod lifecycle;
+mod reload_state;
 mod safeguards;
 mod telemetry;
 
 use anchors::{fingerprints, insert_anchor, read_anchors};
+use lifecycle::DrainOptions;
+use reload_state::ReloadState;
 use safeguards::Safeguards;
 use telemetry::Telemetry;
 
@@ -90,8 +95,8 @@ async fn run_started(
 }
 
 pub struct Gateway {
-    handover_time_max: Duration,
-    drain_time_max: Duration,
+    drain: DrainOptions,
+    inherited: (ReloadState, Instant),
     control: Arc<GatewayControl>,
     admin: SocketAddr,
     threads: WorkerThreads,
@@ -116,6 +121,7 @@ impl Gateway {
     async fn start_as(config: Config, edge: Option<&EdgeConfig>) -> anyhow::Result<Self> {
         let identity_dir = IdentityDir::new(config.data_folder.join("identity"));
         let id = config.id()?.clone();
+        let inherited = (ReloadState::inherited(&id)?, Instant::now());
         let introducer = config.bootstrap_source()?;
         let grace = config.certificate_grace;
         let own = edge.map(|edge| LocalComponent::edge(edge.gateway.clone(), id.clone()));
@@ -125,10 +131,10 @@ impl Gateway {
         let contacts = enrolled.contacts;
         let cluster = contacts.cluster.clone().context("the identity is of no cluster")?;
         let identity = Identity::new(enrolled.svid, enrolled.bundle).with_grace(grace);
-        let admin = TcpListener::bind(config.admin)
+        let listener = reload::sockets::listen(config.admin)
             .await
             .with_context(|| format!("cannot listen on the admin address {}", config.admin))?;
-        let admin_address = admin.local_addr().context("the admin listener has no address")?;
+        let admin = listener.local_addr().context("the admin listener has no address")?;
 
         let edge = edge.map(|edge| EdgeControl::new(edge, &cluster)).transpose()?;
         let metrics = Arc::new(Metrics { memory: config.memory_budget(), ..Metrics::default() });
@@ -154,7 +160,7 @@ impl Gateway {
             keys,
         };
         let (workers, threads, address) = Workers::start(config.workers(), &setup).await?;
-        tracing::info!(%address, admin = %admin_address, gateway = %id, %cluster, "gateway is up");
+        tracing::info!(%address, %admin, gateway = %id, %cluster, "gateway is up");
 
         let control = Arc::new(GatewayControl::new(&config, &setup, workers, edge));
         let mut tasks = JoinSet::new();
@@ -170,18 +176,11 @@ impl Gateway {
             snapshot_status: control.snapshot_state.clone(),
             agent_connected: control.agent_connected.clone(),
         };
-        control.spawn_tasks(&mut tasks, admin);
+        control.spawn_tasks(&mut tasks, listener);
+        control.provide_reload_state(id);
         let control_plane = component.start(control.clone(), &mut tasks);
-        Ok(Self {
-            handover_time_max: config.handover_time_max,
-            drain_time_max: config.drain_time_max,
-            control,
-            admin: admin_address,
-            threads,
-            telemetry,
-            tasks,
-            control_plane,
-        })
+        let drain = DrainOptions::new(&config);
+        Ok(Self { drain, inherited, control, admin, threads, telemetry, tasks, control_plane })
     }
 
     pub fn admin_address(&self) -> SocketAddr {
@@ -190,29 +189,34 @@ impl Gateway {
 
     /// Serves until `stop`, then stops accepting and drains open flows.
     pub async fn run_until(mut self, stop: CancellationToken) -> anyhow::Result<()> {
-        let stopped = async {
-            stop.cancelled().await;
-            self.control.wait_for_handover(self.handover_time_max).await;
-        };
-        let failed = tokio::select! {
-            () = stopped => None,
-            Some(ended) = self.tasks.join_next() => Some(ended),
-            () = self.control.workers.any_exited() => Some(Ok("a worker")),
+        let control = &self.control;
+
+        let (within, failed) = tokio::select! {
+            within = control.wait_for_drain(self.drain, &stop) => (within, None),
+            Err(error) = control.take_over(self.inherited, &self.threads.sockets) => {
+                (control.abandon_reload().await, Some(error))
+            }
+            Some(ended) = self.tasks.join_next() => (self.drain.time_max, Some(task_error(ended))),
+            () = control.workers.any_exited() => {
+                (self.drain.time_max, Some(task_error(Ok("a worker"))))
+            }
         };
         tracing::info!("gateway is draining");
-        self.control.workers.stop(self.drain_time_max).await;
-        self.threads.join().await;
+        control.drain(self.threads, within).await;
         self.tasks.shutdown().await;
         if failed.is_none() {
             self.control_plane.notify_shutdown().await;
         }
         self.telemetry.finish().await;
         tracing::info!("gateway has stopped");
-        match failed {
-            None => Ok(()),
-            Some(Ok(component)) => anyhow::bail!("{component} ended"),
-            Some(Err(error)) => Err(error).context("a task of the gateway panicked"),
-        }
+        failed.map_or(Ok(()), Err)
+    }
+}
+
+fn task_error(ended: Result<&str, JoinError>) -> anyhow::Error {
+    match ended {
+        Ok(component) => anyhow::anyhow!("{component} ended"),
+        Err(error) => anyhow::Error::new(error).context("a task of the gateway panicked"),
     }
 }
 
@@ -432,24 +436,6 @@ impl GatewayControl {
                 // An error only means that the gateway is stopping.
                 let _ = self.workers.request_first(|worker| worker.update_findings()).await;
             }
-        }
-    }
-
-    async fn wait_for_handover(&self, time_max: Duration) {
-        self.is_stopping.send_replace(true);
-        if let Some(edge) = &self.edge {
-            // Nobody reports when a load balancer has noticed, and its checks keep arriving.
-            edge.state.begin_stopping();
-            tracing::info!("edge fails its health path and keeps listening for `handoverTimeMax`");
-            return tokio::time::sleep(time_max).await;
-        }
-        if time_max.is_zero() {
-            return;
-        }
-        tracing::info!("gateway keeps listening until new connections go to other gateways");
-        let waiting = handover::wait(self.routing.subscribe(), &self.metrics.arrivals);
-        if timeout(time_max, waiting).await.is_err() {
-            tracing::warn!("connections still arrive after `handoverTimeMax`; stopping anyway");
         }
     }
 

@@ -26,7 +26,7 @@ use rialto_routing::edge::{
     dead_backends, missing_imports,
 };
 use rialto_routing::failure::refusal::Rejection;
-use rialto_types::edge::{BackendTarget, EdgeSettings, EdgeTable, ListenerProtocol};
+use rialto_types::edge::{BackendTarget, EdgeListener, EdgeSettings, EdgeTable, ListenerProtocol};
 use rialto_types::error::Code;
 use rialto_types::finding::{Finding, FindingLevel, FindingOwner};
 use rialto_types::id::{ClusterName, GatewayName, ServiceName, SpiffeId};
@@ -148,6 +148,10 @@ impl EdgeState {
         } else {
             (open_sockets == Some(0)).then_some("a port that this edge may bind")
         }
+    }
+
+    pub(crate) fn lacks_certificate(&self, listener: &EdgeListener) -> bool {
+        self.certificates.is_waiting(listener)
     }
 
     /// Makes the health path fail from now on.

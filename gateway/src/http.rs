@@ -25,7 +25,7 @@ use rialto_gateway_io::task_pool::TaskPool;
 use rialto_routing::failure::budget;
 use tokio::sync::Semaphore;
 
-use crate::shared::WorkerState;
+use crate::shared::{DrainPhase, WorkerState};
 use crate::{config, limits};
 
 mod alarm;
@@ -45,6 +45,7 @@ mod session;
 mod stream_pool;
 mod transport;
 mod upstream;
+mod upstream_key;
 
 pub(crate) use local_response::LocalResponse;
 pub(crate) use policy::http_request;
@@ -118,7 +119,7 @@ impl HttpContext {
     pub(crate) async fn reap_idle(&self) {
         tokio::select! {
             () = self.sweep() => {}
-            () = self.shared.flows.drain_started() => {}
+            () = self.shared.flows.reached(DrainPhase::Closing) => {}
         }
         // Connections to peers only close when they have no streams left.
         self.streams.close_all();

@@ -5,6 +5,7 @@ use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::rc::Rc;
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Instant;
 use std::{fmt, io};
@@ -20,6 +21,7 @@ use rialto_types::local::LocalTable;
 use rialto_types::resource::service::Transport;
 use rialto_types::snapshot::Snapshot;
 use rialto_wire::listener::stop_accepting;
+use rialto_wire::reload::{self, Phase, sockets};
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::task::AbortHandle;
@@ -52,7 +54,7 @@ pub(crate) struct Downstream {
 /// The socket to which local workloads send datagrams for a service's port.
 #[derive(Debug)]
 pub(crate) struct UdpListener {
-    pub(crate) socket: UdpSocket,
+    pub(crate) socket: Arc<UdpSocket>,
     pub(crate) service: ServiceName,
     /// Set if the address is the virtual IP of one endpoint.
     pub(crate) endpoint: Option<EndpointName>,
@@ -62,6 +64,7 @@ pub(crate) struct UdpListener {
 
 pub(crate) struct IngressListeners {
     capture: CaptureMode,
+    workers: usize,
     handlers: ListenerHandlers,
     open: BTreeMap<ListenAddress, IngressListener>,
     pub(crate) failed: FailedListeners,
@@ -74,6 +77,20 @@ pub(crate) struct IngressListeners {
 pub(crate) struct ListenAddress {
     transport: Transport,
     address: SocketAddr,
+}
+
+impl ListenAddress {
+    fn take_inherited(self, part: (usize, usize)) -> Option<Vec<Socket>> {
+        let kind = if self.transport == Transport::Tcp { Type::STREAM } else { Type::DGRAM };
+        sockets::take_part(kind, self.address, part)
+    }
+
+    fn open(self) -> io::Result<Socket> {
+        match self.transport {
+            Transport::Tcp => listen(self.address),
+            Transport::Udp => bind_udp(self.address),
+        }
+    }
 }
 
 impl fmt::Display for ListenAddress {
@@ -114,9 +131,10 @@ impl HostAddress {
 #[derive(Debug)]
 struct IngressListener {
     target: ListenerTarget,
-    /// `None` for UDP, where the task owns the socket.
-    socket: Option<Rc<TcpListener>>,
-    task: AbortHandle,
+    /// Empty for UDP, where the tasks own the sockets. A worker has several if it has inherited
+    /// them from a process with more workers.
+    sockets: Vec<Arc<TcpListener>>,
+    tasks: Vec<AbortHandle>,
     claim: Option<PortClaim>,
 }
 
@@ -132,13 +150,14 @@ impl IngressListeners {
     /// `on_accept` starts a flow for each TCP connection. `spawn_udp` serves a UDP socket.
     pub(crate) fn new(
         capture: CaptureMode,
+        workers: usize,
         on_accept: Rc<dyn Fn(Downstream)>,
         spawn_udp: Rc<dyn Fn(UdpListener) -> AbortHandle>,
     ) -> Self {
         let handlers =
             ListenerHandlers { on_accept, spawn_udp, host_address: HostAddress::default() };
         let (open, failed, unserved) = Default::default();
-        Self { capture, handlers, open, failed, unserved }
+        Self { capture, workers, handlers, open, failed, unserved }
     }
 
     pub(crate) fn addresses(&self) -> Vec<ListenAddress> {
@@ -182,12 +201,19 @@ impl IngressListeners {
             if self.open.contains_key(&listening) {
                 continue;
             }
+            let inherited = listening.take_inherited((worker, self.workers));
+            // A socket of its own would get clients before this process has taken over.
+            if inherited.as_ref().is_some_and(Vec::is_empty) {
+                continue;
+            }
             let claim = match tables.frontend {
                 Some(_) => PortClaim::acquire(listening, &owner.service, may_share),
                 None => Ok(None),
             };
             let target = ListenerTarget { address: listening.address.ip(), owner, port };
-            let start = |claim| IngressListener::start(listening, target, claim, &self.handlers);
+            let start = |claim| {
+                IngressListener::start((listening, inherited), target, claim, &self.handlers)
+            };
             match claim.and_then(start) {
                 Ok(listener) => {
                     self.failed.remove(&listening);
@@ -264,38 +290,48 @@ impl IngressListener {
     }
 
     fn start(
-        listen_address: ListenAddress,
+        (address, inherited): (ListenAddress, Option<Vec<Socket>>),
         target: ListenerTarget,
         claim: Option<PortClaim>,
         handlers: &ListenerHandlers,
     ) -> io::Result<Self> {
-        match listen_address.transport {
-            Transport::Tcp => {
-                let socket = Rc::new(listen(listen_address.address)?);
-                let accepting = accept_loop(handlers.clone(), Rc::clone(&socket), target.clone());
-                let task = tokio::task::spawn_local(accepting).abort_handle();
-                Ok(Self { target, socket: Some(socket), task, claim })
-            }
-            Transport::Udp => {
-                let socket = bind_udp(listen_address.address)?;
-                let ListenerTarget { owner: VipKey { service, endpoint }, port, .. } =
-                    target.clone();
-                let host_address = handlers.host_address.clone();
-                let listener = UdpListener { socket, service, endpoint, port, host_address };
-                let task = (handlers.spawn_udp)(listener);
-                Ok(Self { target, socket: None, task, claim })
-            }
+        let mut listener = Self { target, sockets: Vec::new(), tasks: Vec::new(), claim };
+        for socket in inherited.map_or_else(|| address.open().map(|it| vec![it]), Ok)? {
+            let target = listener.target.clone();
+            listener.tasks.push(match address.transport {
+                Transport::Tcp => {
+                    let socket = sockets::share(TcpListener::from_std(socket.into())?);
+                    listener.sockets.push(Arc::clone(&socket));
+                    tokio::task::spawn_local(accept_loop(handlers.clone(), socket, target))
+                        .abort_handle()
+                }
+                Transport::Udp => {
+                    let socket = sockets::share(UdpSocket::from_std(socket.into())?);
+                    let ListenerTarget { owner: VipKey { service, endpoint }, port, .. } = target;
+                    let host_address = handlers.host_address.clone();
+                    (handlers.spawn_udp)(UdpListener {
+                        socket,
+                        service,
+                        endpoint,
+                        port,
+                        host_address,
+                    })
+                }
+            });
         }
+        Ok(listener)
     }
 
-    /// Accepts the connections in the backlog and stops listening.
+    /// Accepts the connections in the backlog and stops listening. In a reload, they are left to
+    /// the other process.
     fn close(&self, handlers: &ListenerHandlers) {
-        self.task.abort();
-        let Some(socket) = &self.socket else { return };
-        stop_accepting(socket);
-        let mut context = Context::from_waker(Waker::noop());
-        while let Poll::Ready(Ok((stream, source))) = socket.poll_accept(&mut context) {
-            handlers.accept(stream, source, &self.target);
+        self.tasks.iter().for_each(AbortHandle::abort);
+        for socket in self.sockets.iter().filter(|_| reload::phase() == Phase::Serving) {
+            stop_accepting(socket);
+            let mut context = Context::from_waker(Waker::noop());
+            while let Poll::Ready(Ok((stream, source))) = socket.poll_accept(&mut context) {
+                handlers.accept(stream, source, &self.target);
+            }
         }
     }
 }
@@ -393,20 +429,20 @@ fn is_served(
         })
 }
 
-fn listen(address: SocketAddr) -> io::Result<TcpListener> {
+fn listen(address: SocketAddr) -> io::Result<Socket> {
     let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
     socket.set_nonblocking(true)?;
     // Accepted connections inherit them.
     set_options(&socket)?;
     bind(&socket, address)?;
     socket.listen(limits::LISTEN_BACKLOG)?;
-    TcpListener::from_std(socket.into())
+    Ok(socket)
 }
 
-fn bind_udp(address: SocketAddr) -> io::Result<UdpSocket> {
+fn bind_udp(address: SocketAddr) -> io::Result<Socket> {
     let socket = datagrams::open(address.ip())?;
     bind(&socket, address)?;
-    UdpSocket::from_std(socket.into())
+    Ok(socket)
 }
 
 fn bind(socket: &Socket, address: SocketAddr) -> io::Result<()> {
@@ -423,7 +459,8 @@ fn bind(socket: &Socket, address: SocketAddr) -> io::Result<()> {
     socket.bind(&address.into())
 }
 
-async fn accept_loop(handlers: ListenerHandlers, socket: Rc<TcpListener>, target: ListenerTarget) {
+async fn accept_loop(handlers: ListenerHandlers, socket: Arc<TcpListener>, target: ListenerTarget) {
+    reload::owned().await;
     loop {
         match socket.accept().await {
             Ok((stream, source)) => handlers.accept(stream, source, &target),

@@ -11,8 +11,8 @@ pub(crate) use rialto_gateway_http::limits::{
 #[cfg(test)]
 pub(crate) use rialto_gateway_io::limits::{EDGE_TLS_UNSENT_BYTES_MAX, TCP_KEEPALIVE};
 pub(crate) use rialto_gateway_tunnel::limits::{
-    LISTEN_BACKLOG, SLOW_RESPONSE_TIME_MAX, TUNNEL_MTU_MAX, TUNNEL_SEND_WINDOW_BYTES,
-    TUNNEL_SHORT_PATH, UDP_QUEUE_MAX,
+    LISTEN_BACKLOG, OUTAGE_MAX_DEFAULT, SLOW_RESPONSE_TIME_MAX, TUNNEL_MTU_MAX,
+    TUNNEL_SEND_WINDOW_BYTES, TUNNEL_SHORT_PATH, UDP_QUEUE_MAX,
 };
 pub(crate) use rialto_types::limits::*;
 
@@ -33,6 +33,8 @@ pub(crate) const HTTP_DRAIN_IDLE: Duration = Duration::from_secs(1);
 pub(crate) const HTTP_CLIENT_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// The same interval while a service is not reading an upload, whose unread data hides a reset.
 pub(crate) const HTTP_BLOCKED_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// A client that reads less than this within `http.stallTimeMax` has stalled.
+pub(crate) const HTTP_STALL_BYTES: usize = 64 * 1024;
 /// Time that a WebSocket client gets to close after the gateway has asked it to.
 pub(crate) const WEBSOCKET_CLOSE_TIME_MAX: Duration = Duration::from_secs(5);
 /// An endpoint is considered dead if its host acknowledges no sent data for this long. The host may
@@ -205,6 +207,22 @@ pub(crate) const WORKER_COMMANDS_MAX: usize = 32;
 
 // shutdown
 
+/// Default for `reloadDrainTimeMax`. Connection pools usually renew their connections sooner.
+pub(crate) const RELOAD_DRAIN_TIME_DEFAULT: Duration = Duration::from_secs(3_600);
+/// A replaced process runs at least this long, so that peers can connect to the new one first.
+pub(crate) const RELOAD_DRAIN_TIME_MIN: Duration = Duration::from_secs(3);
+/// How long a new process waits for the control plane, its agent and its peers. After that it takes
+/// over with the documents on disk.
+pub(crate) const RELOAD_CONNECT_TIME_MAX: Duration = Duration::from_secs(3);
+/// How much longer it waits for the tunnels and certificates that the old process has. After that
+/// the reload fails.
+pub(crate) const RELOAD_CATCH_UP_TIME_MAX: Duration = Duration::from_secs(12);
+/// The drain during which nothing serves a machine's new calls. Ordinary requests finish in it.
+pub(crate) const UNSERVED_DRAIN_TIME: Duration = Duration::from_secs(2);
+/// The largest `tunnel.outageMax`. Waiting flows hold their memory and their permits.
+pub(crate) const OUTAGE_CONFIGURED_MAX: Duration = Duration::from_secs(600);
+/// A connection that has been idle for this long is left out of metrics and reports.
+pub(crate) const REPORTED_IDLE_MAX: Duration = Duration::from_secs(2);
 /// A stopping gateway closes its listeners once it is in no EndpointSlice and no connection has
 /// arrived for this long. kube-proxy needs a second or two to catch up.
 pub(crate) const HANDOVER_QUIET: Duration = Duration::from_secs(5);
@@ -283,6 +301,10 @@ pub(crate) const HTTP2_READ_TURN_BYTES: usize = 64 * 1024;
 /// strictest common server, closes a connection that all callers share.
 pub(crate) const HTTP2_UPSTREAM_STREAMS_MAX: usize = 100;
 pub(crate) const HTTP2_UPSTREAM_CANCELS_MAX: usize = 96;
+/// A request with more than this gets a connection to itself. nginx closes the connection for a
+/// header of 8 KiB, and an unread body fills the connection's window, which may have only 64 KiB.
+pub(crate) const HTTP2_SHARED_HEADER_BYTES_MAX: usize = 8_000;
+pub(crate) const HTTP2_SHARED_BODY_BYTES_MAX: u64 = 32 * 1024;
 /// Idle timeout of an HTTP/2 connection to an endpoint. It can be long, because servers send GOAWAY
 /// before they close.
 pub(crate) const HTTP2_UPSTREAM_IDLE: Duration = Duration::from_secs(60);

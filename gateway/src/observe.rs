@@ -43,6 +43,12 @@ pub(crate) struct AttemptTiming {
     relayed_bytes: Cell<u64>,
     /// Counts the request as pending until its response starts. Only set at the source gateway.
     pending: RefCell<Option<PendingRequestGuard>>,
+    /// Its counter while the request waits for its own client.
+    paused: RefCell<Option<Rc<TrafficCounter>>>,
+    /// Those waits before the response, which are no part of the service's latency.
+    client_wait: Cell<std::time::Duration>,
+    /// Whether a slow client has made the attempt fail.
+    pub(crate) is_client_at_fault: Cell<bool>,
 }
 
 impl AttemptTiming {
@@ -74,6 +80,7 @@ pub(crate) struct Observer<'a> {
     limit_sample: Option<&'a AdaptivePermit>,
     endpoint_load: Option<&'a LoadGuard>,
     timing: &'a AttemptTiming,
+    started: Instant,
 }
 
 impl Observer<'_> {
@@ -90,12 +97,40 @@ impl Observer<'_> {
         let now = clock::precise();
         self.timing.response.set(Some((status, now)));
         self.timing.pending.take();
+        self.timing.paused.take();
+        self.timing.is_client_at_fault.set(false);
         self.endpoint_load.inspect(|load| load.record_response(now));
         match self.limit_sample {
             Some(sample) if status >= 500 => sample.record_failure(now),
             Some(sample) => sample.record_response(now),
             None => {}
         }
+    }
+
+    pub(crate) fn on_client_wait(&self) {
+        if let Some(pending) = self.timing.pending.take() {
+            self.timing.paused.replace(Some(pending.into_counter()));
+        }
+    }
+
+    pub(crate) fn on_client_data(&self, waited: std::time::Duration) {
+        if let Some(counter) = self.timing.paused.take() {
+            self.timing.pending.replace(Some(PendingRequestGuard::new(counter)));
+        }
+        if self.timing.response().is_none() {
+            self.timing.client_wait.update(|total| total + waited);
+        }
+    }
+
+    /// Charges the attempt's failure to the client if `delay` explains it, and returns whether so.
+    pub(crate) fn blame_client_for(
+        &self,
+        delay: outcome::ClientDelay,
+        has_timed_out: bool,
+    ) -> bool {
+        let is_at_fault = delay.explains_failure(has_timed_out, self.started.elapsed());
+        self.timing.is_client_at_fault.set(is_at_fault);
+        is_at_fault
     }
 
     pub(crate) fn on_body_relayed(&self, total: u64) {
@@ -114,8 +149,10 @@ impl Observer<'_> {
     pub(crate) fn on_end(&self, outcome: Option<Outcome>, now: std::time::Instant) {
         match (self.limit_sample, outcome) {
             (Some(sample), Some(Outcome::Served)) => sample.record_response(now),
-            (Some(sample), _) => sample.record_failure(now),
-            (None, _) => {}
+            (Some(sample), _) if !self.timing.is_client_at_fault.get() => {
+                sample.record_failure(now)
+            }
+            (Some(_) | None, _) => {}
         }
         if let (Some(load), Some(outcome)) =
             (self.endpoint_load, outcome.and_then(health::EndpointOutcome::from_call))
@@ -319,6 +356,7 @@ impl FlowInfo {
             limit_sample: sample,
             endpoint_load: self.endpoint_load.as_ref(),
             timing: &self.timing,
+            started: self.started,
         }
     }
 
@@ -467,6 +505,9 @@ impl FlowInfo {
         match (self.failure, http.and_then(|http| Some((http.status?, http.grpc_status)))) {
             // A configuration change ended the call, which says nothing about the service.
             (Some((code, "revoked")), _) => Outcome::Refused(code),
+            (Some(_), _) if self.timing.is_client_at_fault.get() => {
+                Outcome::Refused(Code::RequestMalformed)
+            }
             (Some((code, _)), _) => Outcome::from_error(code),
             (None, Some((status, grpc_status))) => Outcome::from_response(status, grpc_status),
             (None, None) => Outcome::Served,
@@ -499,9 +540,10 @@ impl FlowInfo {
     /// The time until the response started. The duration of a stream says nothing about the
     /// service.
     fn latency(&self) -> std::time::Duration {
-        match self.timing.response() {
+        let total = match self.timing.response() {
             Some((_, began)) => began.saturating_duration_since(self.started.into_std()),
             None => self.started.elapsed(),
-        }
+        };
+        total.saturating_sub(self.timing.client_wait.get())
     }
 }

@@ -24,7 +24,7 @@ mod tables;
 mod unknown_sources;
 
 pub(crate) use demand::{DemandTracker, OpenCall};
-pub(crate) use flows::{FlowGuard, FlowTracker};
+pub(crate) use flows::{DrainPhase, FlowGuard, FlowTracker};
 pub(crate) use health::HealthTracker;
 pub(crate) use loop_guard::{LoopGuard, LoopTargets};
 pub(crate) use tables::{CallerValidity, FrontendTable, TableStore, Tables};

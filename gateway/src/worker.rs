@@ -35,14 +35,15 @@ use crate::jwt::TokenVerifier;
 use crate::limits;
 use crate::metrics::{PeerEvent, Side, SideCounters};
 use crate::shared::{
-    DemandTracker, FlowGuard, FlowTelemetry, FlowTracker, HealthTracker, TableStore, Tables,
-    WorkerState,
+    DemandTracker, DrainPhase, FlowGuard, FlowTelemetry, FlowTracker, HealthTracker, TableStore,
+    Tables, WorkerState,
 };
 use crate::traffic::TrafficCounters;
 use crate::udp_flows::UdpFlows;
 
 mod command;
 mod detect;
+mod drain;
 mod explain;
 mod flows;
 mod inspect;
@@ -129,6 +130,7 @@ impl Worker {
             let spawn_udp =
                 Rc::new(move |port| flows::spawn_udp(&for_udp, capture, frontend, port));
             let workers = group.others.len() + 1;
+            let listeners = IngressListeners::new(capture, workers, on_accept, spawn_udp);
             Self {
                 http: Rc::new(HttpContext::new(Rc::clone(&shared), &options.http, workers)),
                 shared,
@@ -137,7 +139,7 @@ impl Worker {
                 identity,
                 capture,
                 frontend,
-                listeners: RefCell::new(IngressListeners::new(capture, on_accept, spawn_udp)),
+                listeners: RefCell::new(listeners),
                 streams: TaskPool::new(limits::TASKS_IDLE_MAX),
                 clients: TaskPool::new(limits::CLIENT_TASKS_IDLE_MAX),
                 detector: detect::ProtocolDetector::default(),
@@ -261,6 +263,10 @@ impl Worker {
             self.shared.forget_idle_peers();
         } else if self.shared.pool.is_lost(peer) {
             self.shared.health.observe(HealthEvent::PeerLost { peer: peer_ref(peer) });
+            // It may come back by dialling, which reaches only the new process.
+            if self.shared.flows.is_replaced() {
+                self.shared.flows.advance_to(DrainPhase::ClosingIdle);
+            }
         }
     }
 

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use rialto_gateway_tunnel::bind_worker_sockets;
-use rialto_gateway_tunnel::quic::{BindError, WorkerSocket};
+use rialto_gateway_tunnel::quic::{BindError, SocketGroup};
 use tokio::sync::{mpsc, oneshot};
 
 use crate::limits;
@@ -32,7 +32,7 @@ pub(crate) struct WorkerThreads {
     threads: Vec<std::thread::JoinHandle<()>>,
     /// Kept open, because the kernel renumbers the sockets on the tunnel address when one is
     /// closed.
-    _sockets: Vec<WorkerSocket>,
+    pub(crate) sockets: Arc<SocketGroup>,
 }
 
 /// A worker's thread has exited, or is about to.
@@ -63,7 +63,7 @@ impl Workers {
             threads.push(thread);
             address = bound;
         }
-        let threads = WorkerThreads { threads, _sockets: sockets };
+        let threads = WorkerThreads { threads, sockets: Arc::clone(&sockets[0].group) };
         Ok((Self { commands: commands.into() }, threads, address))
     }
 
@@ -81,15 +81,30 @@ impl Workers {
         &self,
         serve: impl FnOnce(&Worker) -> T + Send + 'static,
     ) -> Result<T, Stopping> {
-        request(&self.commands[0], serve).await
+        request(self.commands.iter().find(|it| !it.is_closed()).ok_or(Stopping)?, serve).await
     }
 
+    /// Skips the workers that have finished their drain, and fails if all have.
     pub(crate) async fn request_all<T: Send + 'static>(
         &self,
         serve: impl FnOnce(&Worker) -> T + Clone + Send + 'static,
     ) -> Result<Vec<T>, Stopping> {
         let requests: Vec<_> = self.commands.iter().map(|it| request(it, serve.clone())).collect();
-        futures::future::try_join_all(requests).await
+        let replies =
+            Vec::from_iter(futures::future::join_all(requests).await.into_iter().flatten());
+        if replies.is_empty() { Err(Stopping) } else { Ok(replies) }
+    }
+
+    pub(crate) async fn notify_all(&self, notify: fn(&Worker)) {
+        // An error only means that the gateway has stopped.
+        let _ = self.request_all(notify).await;
+    }
+
+    /// Resolves once `holds` is true of no worker.
+    pub(crate) async fn wait_while_any(&self, holds: fn(&Worker) -> bool) {
+        while self.request_all(holds).await.is_ok_and(|replies| replies.contains(&true)) {
+            tokio::time::sleep(limits::WORKER_TICK).await;
+        }
     }
 
     /// The state of the workers that respond in time. Blocks for at most `INSPECT_TIME_MAX`.

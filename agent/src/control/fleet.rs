@@ -7,6 +7,7 @@ use anyhow::Context;
 use rialto_types::finding::Finding;
 use rialto_types::snapshot::Snapshot;
 use rialto_wire::{subscribe, transport};
+use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -28,6 +29,13 @@ use crate::provider::Lookup;
 use crate::provider::static_file::StaticFile;
 use crate::resolver::Resolver;
 
+pub(super) fn listen_for_registrations(config: &Config) -> anyhow::Result<Option<TcpListener>> {
+    let Some(registration) = &config.discovery.registration else { return Ok(None) };
+    let address = registration.listen;
+    let listener = transport::bind(address).and_then(|it| it.listen(limits::LISTEN_BACKLOG));
+    listener.map(Some).with_context(|| format!("cannot listen for registrations on `{address}`"))
+}
+
 /// Returns `None` in Kubernetes.
 pub(super) fn start(
     tasks: &mut JoinSet<&'static str>,
@@ -35,7 +43,7 @@ pub(super) fn start(
     joined: &Joined<'_>,
     metrics: &Metrics,
     findings: &watch::Sender<Vec<Finding>>,
-    link: watch::Receiver<LinkStatus>,
+    (link, registrations): (watch::Receiver<LinkStatus>, Option<TcpListener>),
 ) -> anyhow::Result<Option<FleetProvider>> {
     let RegistrySource::Static(path) = &config.registry else { return Ok(None) };
     let state = watch::Sender::new(DiscoveryState::default());
@@ -65,11 +73,8 @@ pub(super) fn start(
         }
         spawn(tasks, "the reader of a source", watcher.run(adapter.reader, link.clone()));
     }
-    if let Some(registration) = config.discovery.registration.clone() {
-        let address = registration.listen;
-        let listener = transport::bind(address).and_then(|it| it.listen(limits::LISTEN_BACKLOG));
-        let listener =
-            listener.with_context(|| format!("cannot listen for registrations on `{address}`"))?;
+    if let Some((registration, listener)) = config.discovery.registration.clone().zip(registrations)
+    {
         let stored = file("registrations");
         let registrar = Registrar::new(registration.tokens, state.clone(), stored, link, metrics());
         let registrar = Arc::new(registrar);

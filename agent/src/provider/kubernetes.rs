@@ -10,7 +10,6 @@
 //!
 //! The cached state stays in use while the API server is down.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::events::send_if_changed;
@@ -46,7 +45,7 @@ pub struct KubernetesProvider {
     aliased: AliasedServices,
     aliased_names: Receiver<AliasedNames>,
     updates: mpsc::Receiver<CacheUpdate>,
-    hosts: Sender<BTreeSet<Box<str>>>,
+    hosts: Sender<registry::WantedHosts>,
     /// When to publish the pending changes.
     publish_at: Option<Instant>,
     /// A registry was published while some kind is unreadable, so the errors must be published
@@ -70,7 +69,7 @@ impl KubernetesProvider {
         watchers.spawn(watch::run(api.clone(), sender.clone(), CacheUpdate::Slices));
         watchers.spawn(watch::run(api.clone(), sender.clone(), CacheUpdate::Pods));
         watchers.spawn(watch::run(api.clone(), sender.clone(), CacheUpdate::Exports));
-        let (hosts, wanted) = watch_channel(BTreeSet::new());
+        let (hosts, wanted) = watch_channel(registry::WantedHosts::new());
         watchers.spawn(hosts::resolve(wanted, sender));
         let store = ObjectCache::default();
         Self {

@@ -259,7 +259,7 @@ pub const PEER_SILENCE_MIN: Duration = Duration::from_secs(1);
 /// Probe timeouts (RFC 9002, section 6.2) of silence.
 pub const PEER_SILENCE_PTOS: u32 = 3;
 /// Interval at which a tunnel connection's liveness is checked and its windows are resized. A tenth
-/// of the idle time that closes it.
+/// of `PEER_SILENCE_MIN`.
 pub const TUNNEL_TICK: Duration = Duration::from_millis(100);
 /// A quarter of `PEER_SILENCE_MIN`, so three probes must be lost before a peer counts as dead.
 pub const TUNNEL_KEEP_ALIVE: Duration = Duration::from_millis(250);

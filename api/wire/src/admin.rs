@@ -24,6 +24,7 @@ use tokio::sync::watch;
 
 use crate::identity::proof::{self, AnchorProof};
 use crate::identity::{self, Identity};
+use crate::reload;
 
 /// The state that a component exposes on its admin endpoints.
 pub trait Admin: Send + Sync + 'static {
@@ -147,7 +148,7 @@ impl Collector for IdentityMetrics {
     }
 }
 
-/// Serves the admin endpoints until the future is dropped.
+/// Serves the admin endpoints while this process owns them, until the future is dropped.
 pub fn serve(
     listener: TcpListener,
     admin: Arc<dyn Admin>,
@@ -161,7 +162,11 @@ pub fn serve(
         .route(proof::PATH, get(anchors))
         .with_state(admin);
     let service = router.into_make_service_with_connect_info::<SocketAddr>();
-    Box::pin(axum::serve(listener, service).into_future())
+    Box::pin(async move {
+        reload::owned().await;
+        axum::serve(listener, service).with_graceful_shutdown(reload::replaced()).await?;
+        std::future::pending().await
+    })
 }
 
 /// Returns the caller's source address, which reveals NAT on the path.

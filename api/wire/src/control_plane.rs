@@ -18,7 +18,7 @@ use crate::enroll::{IdentityDir, PeerAddresses};
 use crate::grpc::LeaveRequest;
 use crate::grpc::control_client::ControlClient;
 use crate::identity::{ExpectedPeer, Identity};
-use crate::{limits, transport};
+use crate::{limits, reload, transport};
 
 /// The control plane's addresses and a channel to them, shared by clones.
 #[derive(Clone)]
@@ -62,11 +62,26 @@ impl ControlPlaneNodes {
         self.current().channel.clone()
     }
 
+    /// The generation of a replaced gateway or edge, which subscribes beside the new one; else 0.
+    pub(crate) fn replaced_generation(&self) -> u32 {
+        let has_calls =
+            || matches!(self.identity().id().as_component(), Some((Role::Gateway | Role::Edge, _)));
+        let replaced =
+            reload::generation().filter(|_| reload::phase().is_replaced() && has_calls());
+        replaced.map_or(0, |generation| generation.number)
+    }
+
     /// Notifies the control plane of a graceful shutdown. If the message is lost or reaches an
     /// older release, the component shows as unreachable for a while.
     pub async fn notify_shutdown(&self) {
+        let replaced_generation = self.replaced_generation();
+        // Another process still runs under this identity.
+        if replaced_generation == 0 && !reload::phase().is_owner() {
+            return;
+        }
         let mut client = ControlClient::new(self.channel());
-        let told = timeout(limits::LEAVE_TIMEOUT, client.leave(LeaveRequest {})).await;
+        let request = LeaveRequest { replaced_generation };
+        let told = timeout(limits::LEAVE_TIMEOUT, client.leave(request)).await;
         if !matches!(told, Ok(Ok(_))) {
             tracing::debug!(?told, "could not notify the control plane of the shutdown");
         }

@@ -99,3 +99,9 @@ pub(crate) const WEB_REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) const WEB_RESPONSE_BYTES_MAX: usize = 1024 * 1024;
 /// Keys with which one token is tried. Only a token without `kid` needs more than one.
 pub(crate) const JWT_KEYS_TRIED_MAX: usize = 16;
+
+/// A TCP segment whose packet is smaller than QUIC's smallest, so that it passes any usable path.
+pub(crate) const SMALL_SEGMENT_BYTES: u32 = 1_160;
+/// The QUIC version with which an agent probes the addresses of a gateway. It is reserved (RFC 9000
+/// section 15), so the gateway responds with a Version Negotiation packet and keeps no state.
+pub const TUNNEL_PROBE_VERSION: u32 = 0x7a6a_5a4a;

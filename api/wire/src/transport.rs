@@ -13,7 +13,7 @@ mod server;
 
 use rialto_types::id::SpiffeId;
 
-pub use client::{Error, connect, connect_local, connect_pinned};
+pub use client::{Error, connect, connect_local, connect_pinned, connect_with_small_segments};
 pub use server::{bind, bind_local, serve, serve_local};
 
 /// HTTP/2, the only protocol of the control listeners.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use futures::Stream;
-use rialto_control::liveness::SubscriberKey;
+use rialto_control::liveness::{SubscriberKey, subscriber_id};
 use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, Role};
 use rialto_wire::grpc::control_server::Control;
@@ -93,6 +93,7 @@ impl Control for ControlService {
     async fn leave(&self, request: Request<LeaveRequest>) -> Result<Response<LeaveReply>, Status> {
         let (cluster, role, id) =
             authenticate_component(request.extensions(), &[Role::Gateway, Role::Dns, Role::Edge])?;
+        let id = subscriber_id(&id, request.get_ref().replaced_generation);
         tracing::info!(%cluster, %role, %id, "subscriber shut down cleanly");
         let key = SubscriberKey { cluster, role, id };
         self.node.liveness.lock().subscriber_left(key, Instant::now());

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use rialto_client::commands::block_on;
 use rialto_client::print;
 
-use crate::{demo, probe, register, replay, restore, serve};
+use crate::{demo, probe, register, reload, replay, restore, serve};
 
 #[derive(Debug, clap::Subcommand)]
 #[expect(clippy::large_enum_variant, reason = "a process has one")]
@@ -16,6 +16,9 @@ pub enum MachineCommand {
     Restore(restore::RestoreCommand),
     #[command(flatten)]
     Register(register::RegisterCommand),
+    /// Replace a running gateway, edge, node or DNS proxy without closing its connections
+    #[command(after_help = "Examples:\n  rialto reload 4321")]
+    Reload(reload::Arguments),
     Demo(rialto_demo::Arguments),
     /// Check that this machine resolves federated names; `install dns` runs this in a pod
     #[command(hide = true)]
@@ -31,6 +34,7 @@ impl MachineCommand {
             Self::Serve(server) => print::finish(serve::run(&server)),
             Self::Restore(command) => print::finish(restore::run(&command)),
             Self::Register(command) => print::finish(register::run(command)),
+            Self::Reload(arguments) => print::finish(block_on(reload::run(arguments))),
             Self::Demo(arguments) => demo::run(arguments),
             Self::ProbeNames => print::finish(block_on(probe::run())),
             Self::Replay(arguments) => print::finish(replay::run(&arguments)),

@@ -5,6 +5,7 @@ pub(crate) mod demo;
 mod limits;
 pub(crate) mod probe;
 pub(crate) mod register;
-pub(crate) mod replay;
+pub(crate) mod reload;
+mod replay;
 pub(crate) mod restore;
 pub(crate) mod serve;

@@ -14,3 +14,12 @@ pub(crate) const DNS_PROBE_COUNT: usize = 8;
 pub(crate) const HEARTBEATS_PER_TTL: u32 = 3;
 /// How soon it tries again after a failure.
 pub(crate) const REGISTER_RETRY: Duration = Duration::from_secs(1);
+
+// reload
+
+/// Time for a new process to become ready. systemd gives a reload 90 s.
+pub(crate) const RELOAD_TIME_MAX: Duration = Duration::from_secs(30);
+/// Sockets in one message; Linux allows 253.
+pub(crate) const RELOAD_SOCKETS_PER_MESSAGE: usize = 200;
+/// Bytes of what a new process or a reloaded one replies, which is at most an error message.
+pub(crate) const RELOAD_REPLY_BYTES_MAX: u64 = 64 * 1024;

@@ -10,10 +10,13 @@ use rialto_client::print;
 use rialto_types::id::InstanceId;
 use rialto_wire::identity::crypto;
 use rialto_wire::proxy::HttpProxy;
+use rialto_wire::reload;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 use tracing::level_filters::{LevelFilter, STATIC_MAX_LEVEL};
 use tracing_subscriber::EnvFilter;
+
+use crate::reload::{Predecessor, Reloader, detach_if_asked};
 
 mod bootstrap;
 pub(crate) mod config;
@@ -134,7 +137,9 @@ pub(crate) fn run(server: &ServerCommand) -> Result<(), CliError> {
             let adjust = |config: &mut rialto_dns::Config| {
                 config.id = named.id.clone().or(config.id.take());
             };
-            serve(&named.arguments, adjust, rialto_dns::run)
+            serve(&named.arguments, adjust, |config, stop| async move {
+                until_replaced(&stop, |stop| rialto_dns::run(config, stop)).await
+            })
         }
         ServerCommand::Node(arguments) => serve_node(arguments),
     };
@@ -159,6 +164,39 @@ fn serve_node(arguments: &NodeArguments) -> anyhow::Result<()> {
 }
 
 fn serve<C: ComponentConfig, F: Future<Output = anyhow::Result<()>>>(
+    arguments: &Arguments,
+    adjust: impl FnOnce(&mut C),
+    run: impl FnOnce(C, CancellationToken) -> F,
+) -> anyhow::Result<()> {
+    if C::RELOADED_COMPONENTS == 0 {
+        return load_and_run(arguments, adjust, run);
+    }
+    if detach_if_asked()? {
+        return Ok(());
+    }
+    let (predecessor, lifeline) = Predecessor::connect().context("cannot take over")?.unzip();
+    let outcome = load_and_run(arguments, adjust, async |config, stop: CancellationToken| {
+        let reloader = Reloader::new(lifeline).context("cannot prepare for reloads")?;
+        let reloading = async {
+            if let Some(predecessor) = &predecessor {
+                predecessor.take_over(C::RELOADED_COMPONENTS).await?;
+            }
+            reloader.run(&stop).await?;
+            stop.cancel();
+            std::future::pending().await
+        };
+        tokio::select! {
+            outcome = run(config, stop.clone()) => outcome,
+            failed = reloading => failed,
+        }
+    });
+    if let (Some(predecessor), Err(error)) = (predecessor, &outcome) {
+        predecessor.report(error);
+    }
+    outcome
+}
+
+fn load_and_run<C: ComponentConfig, F: Future<Output = anyhow::Result<()>>>(
     Arguments { config: path, start }: &Arguments,
     adjust: impl FnOnce(&mut C),
     run: impl FnOnce(C, CancellationToken) -> F,
@@ -171,7 +209,11 @@ fn serve<C: ComponentConfig, F: Future<Output = anyhow::Result<()>>>(
     let proxy = proxy.map(str::parse::<HttpProxy>).transpose();
     let proxy = proxy.context("`--proxy` or RIALTO_PROXY is not valid")?;
     if start.check {
-        return config::print_check(path, &config);
+        let text = config::check_files(path, &config)?;
+        return print::text(&text).map_err(|failure| anyhow::anyhow!(failure.render()));
+    }
+    if reload::phase() == reload::Phase::Starting {
+        config::check_files(path, &config)?;
     }
     if let Some(proxy) = proxy {
         proxy.install();
@@ -255,11 +297,40 @@ async fn run_node(config: NodeConfig, stop: CancellationToken) -> anyhow::Result
         stop,
         [
             ("gateway", Box::new(|stop| rialto_gateway::run(gateway, stop))),
-            ("agent", Box::new(|stop| rialto_agent::run(agent, stop))),
-            ("DNS proxy", Box::new(|stop| rialto_dns::run(dns, stop))),
+            ("agent", beside_gateway(|stop| rialto_agent::run(agent, stop))),
+            ("DNS proxy", beside_gateway(|stop| rialto_dns::run(dns, stop))),
         ],
     )
     .await
+}
+
+/// Runs a component that has no calls to finish after a reload.
+async fn until_replaced<F: Future>(
+    stop: &CancellationToken,
+    run: impl FnOnce(CancellationToken) -> F,
+) -> F::Output {
+    let stop = stop.child_token();
+    let mut running = std::pin::pin!(run(stop.clone()));
+    tokio::select! {
+        outcome = &mut running => return outcome,
+        () = reload::replaced() => stop.cancel(),
+    }
+    running.await
+}
+
+/// Such a component in a node, whose gateway it must not stop by ending.
+fn beside_gateway<'a, F: Future<Output = anyhow::Result<()>>>(
+    run: impl FnOnce(CancellationToken) -> F + 'a,
+) -> ComponentFn<'a> {
+    Box::new(|stop| {
+        Box::pin(async move {
+            let outcome = until_replaced(&stop, run).await;
+            if reload::phase().is_replaced() {
+                stop.cancelled().await;
+            }
+            outcome
+        })
+    })
 }
 
 type ComponentFn<'a> =

@@ -68,6 +68,22 @@ impl GatewayPresence {
 
 pub type GatewaysByCluster = BTreeMap<ClusterName, GatewayPresence>;
 
+/// Whether this is the [`subscriber_id`] of a replaced process.
+pub fn is_replaced(id: &InstanceId) -> bool {
+    id.as_str().rsplit_once("-replaced-").is_some_and(|(_, number)| number.parse::<u32>().is_ok())
+}
+
+/// A process that a reload has replaced names its generation, and gets an id of its own. It still
+/// has calls, so `--wait`, rate limits and traffic statistics count it beside the new process.
+pub fn subscriber_id(id: &InstanceId, generation: u32) -> InstanceId {
+    if generation == 0 {
+        return id.clone();
+    }
+    let shortened = (1..=id.as_str().len()).rev().map(|length| &id.as_str()[..length]);
+    let mut valid = shortened.filter_map(|id| format!("{id}-replaced-{generation}").parse().ok());
+    valid.next().expect("a short label with this suffix is a label")
+}
+
 /// The status of a gateway that its agent reports, but that has never subscribed.
 pub fn unseen_gateway(cluster: &ClusterName, id: &InstanceId) -> SubscriberStatus {
     SubscriberStatus {
@@ -95,7 +111,7 @@ pub fn count_edges(
     subscribers: &[SubscriberStatus],
 ) -> BTreeMap<(&GatewayName, &ClusterName), EdgeCount> {
     let mut counts: BTreeMap<_, EdgeCount> = BTreeMap::new();
-    for subscriber in subscribers {
+    for subscriber in subscribers.iter().filter(|it| !is_replaced(&it.id)) {
         let Some(gateway) = &subscriber.gateway else { continue };
         let count = counts.entry((gateway, &subscriber.cluster)).or_default();
         count.connected += usize::from(subscriber.contact.state == ContactState::Connected);

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-pub(crate) use rialto_transport::limits::CONGESTED_IDLE_TIME_MAX;
 pub(crate) use rialto_types::limits::*;
 
 // adaptive concurrency limits
@@ -162,3 +161,8 @@ pub(crate) const PROXY_LINE_BYTES_MAX: usize = 107;
 /// How long a tunnel that was opened on demand outlives its last call. Opening it again costs a
 /// call two round trips, and keeping it costs keep-alive packets and health summaries.
 pub(crate) const TUNNEL_IDLE_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// The longest silence after which a peer gateway still gets calls, however slow its path is.
+pub(crate) const PEER_SILENCE_MAX: Duration = Duration::from_secs(10);
+/// No server gives up on a client that has paused for less than this.
+pub(crate) const CLIENT_STALL_MIN: Duration = Duration::from_secs(1);

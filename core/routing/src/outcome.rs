@@ -87,6 +87,20 @@ impl Outcome {
     }
 }
 
+/// How long a request has waited for its own client to send or to read.
+#[derive(Debug, Clone, Copy)]
+pub struct ClientDelay {
+    pub total: Duration,
+    pub longest: Duration,
+}
+
+impl ClientDelay {
+    /// A slow client uses up a timeout, but only a stalled one makes a service give up.
+    pub fn explains_failure(self, has_timed_out: bool, elapsed: Duration) -> bool {
+        2 * self.total > elapsed && (has_timed_out || self.longest >= limits::CLIENT_STALL_MIN)
+    }
+}
+
 /// Whether a gRPC status is the service's failure. UNIMPLEMENTED, like the others, says something
 /// about the request.
 pub fn is_grpc_failure(status: u16) -> bool {

@@ -15,6 +15,7 @@ mod concurrency;
 mod endpoints;
 mod failures;
 mod rate;
+mod spent;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU32;
@@ -29,6 +30,7 @@ pub(crate) use concurrency::{ConcurrencyLimit, ConcurrencySlot, QueueTicket, Wai
 pub(crate) use endpoints::{CountedCall, EndpointLoad, EndpointStats};
 pub use failures::RecentFailures;
 pub(crate) use rate::{RateGate, RateLimiter, TokenBucket};
+pub use spent::SpentTokens;
 
 /// The configuration and state on which a gateway bases its decisions about a call.
 #[derive(Debug, Clone, Copy)]

@@ -1,86 +1,122 @@
 //! When a tunnel connection pings its peer, and when it gives up on it.
+//!
+//! Avoiding a peer and giving up on it are separate decisions. New calls avoid a connection whose
+//! idle time reaches `PEER_SILENCE_MIN`. Its open flows wait for the whole `outage_max`, unless
+//! there is [`Evidence`] that the peer is gone.
 
-use std::collections::BTreeMap;
-use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
 use crate::limits;
-use crate::memory::PathRtt;
-
-mod quic;
-mod tcp;
-
-pub use quic::{QuicKeepAlive, QuicSample};
-pub use tcp::{TcpKeepAlive, TcpSample};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum KeepAliveAction {
     Wait,
     Ping,
+    /// A ping that must leave even if the congestion window is full. Retransmission timers double
+    /// during an outage, and would notice its end too late.
+    Probe,
     Close,
 }
 
-/// The peer addresses whose path was recently congested. All connections of a gateway share it.
-///
-/// When a link suddenly slows down, the measured round trips lag behind by seconds, and one
-/// connection's packets in the queue starve the others. The first sign is that a connection still
-/// receives while its own packets are overdue. A dead path or a frozen peer does not cause that.
-#[derive(Debug, Default)]
-pub struct CongestedPaths {
-    until: BTreeMap<IpAddr, Instant>,
+/// A connection's statistics. Only a change of the counts matters.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct KeepAliveSample {
+    pub round_trip: Duration,
+    /// Counts what the peer's process has sent.
+    pub received: u64,
+    /// Counts only what shows that the peer receives, too.
+    pub replies: u64,
+    /// Whether the kernel's retransmission timer has expired, and its data is unacknowledged.
+    pub is_retransmitting: bool,
 }
 
-impl CongestedPaths {
-    pub fn record(&mut self, peer: IpAddr, now: Instant) {
-        if self.until.insert(peer.to_canonical(), now + limits::CONGESTED_IDLE_TIME_MAX).is_none() {
-            self.until.retain(|_, until| now < *until);
-        }
-    }
-
-    fn extends_timeout(&self, peer: IpAddr, idle_time: Duration, now: Instant) -> bool {
-        idle_time < limits::CONGESTED_IDLE_TIME_MAX
-            && self.until.get(&peer.to_canonical()).is_some_and(|until| now < *until)
-    }
-}
-
-/// How long a connection may receive nothing. A full queue on the path adds time: a peer whose
-/// congestion window is used up sends only probes, at doubling intervals, and the queue may drop
-/// the first ones.
-fn idle_timeout(path: PathRtt, probe_timeout: Duration) -> Duration {
-    let queue = path.round_trip.saturating_sub(path.round_trip_min);
-    let probes = limits::PEER_SILENCE_PTOS * probe_timeout;
-    let with_queue = probes + limits::IDLE_QUEUE_DELAYS * queue;
-    with_queue.clamp(limits::PEER_SILENCE_MIN, limits::CONGESTED_IDLE_TIME_MAX).max(probes)
-}
-
-/// Counts idle time in steps of `TUNNEL_TICK`.
 #[derive(Debug)]
-struct IdleTracker {
-    received: u64,
-    idle_time: Duration,
+pub struct KeepAlive {
+    outage_max: Duration,
+    previous: KeepAliveSample,
     last_tick: Instant,
+    since_received: Duration,
+    since_reply: Duration,
+    since_ping: Duration,
+    /// The time since the path last came back.
+    since_recovery: Duration,
 }
 
-impl IdleTracker {
-    fn new(now: Instant) -> Self {
-        Self { received: 0, idle_time: Duration::ZERO, last_tick: now }
-    }
-
-    fn idle_time(&self) -> Duration {
-        self.idle_time
-    }
-
-    /// Takes the total of received datagrams or bytes, and returns how long it has not changed.
-    fn update(&mut self, received: u64, now: Instant) -> Duration {
-        // A longer gap means that this process was suspended, which says nothing about the peer.
-        let elapsed = now.saturating_duration_since(self.last_tick);
-        self.idle_time += elapsed.min(2 * limits::TUNNEL_TICK);
-        self.last_tick = now;
-        if received != self.received {
-            self.received = received;
-            self.idle_time = Duration::ZERO;
+impl KeepAlive {
+    pub fn new(outage_max: Duration, now: Instant) -> Self {
+        let [since_received, since_reply, since_ping, since_recovery] = [Duration::ZERO; 4];
+        Self {
+            outage_max,
+            previous: KeepAliveSample::default(),
+            last_tick: now,
+            since_received,
+            since_reply,
+            since_ping,
+            since_recovery,
         }
-        self.idle_time
+    }
+
+    /// How long either direction has delivered nothing.
+    pub fn idle_time(&self) -> Duration {
+        let reply_due = limits::REPLY_INTERVAL + limits::TUNNEL_TICK + 2 * self.previous.round_trip;
+        self.since_received.max(self.since_reply.saturating_sub(reply_due))
+    }
+
+    pub fn handle_tick(&mut self, sample: KeepAliveSample, now: Instant) -> KeepAliveAction {
+        // A longer gap means that this process was suspended, which says nothing about the peer.
+        let elapsed = now.saturating_duration_since(self.last_tick).min(2 * limits::TUNNEL_TICK);
+        self.last_tick = now;
+        let previous = std::mem::replace(&mut self.previous, sample);
+        let advance = |time: &mut Duration, restarts: bool| {
+            *time = if restarts { Duration::ZERO } else { *time + elapsed };
+        };
+        advance(&mut self.since_received, sample.received != previous.received);
+        advance(&mut self.since_reply, sample.replies != previous.replies);
+        advance(&mut self.since_recovery, previous.is_retransmitting && !sample.is_retransmitting);
+        self.since_ping += elapsed;
+
+        // After a recovery, the peer's kernel may take as long again until it retransmits.
+        let idle_time = self.idle_time();
+        if idle_time.min(self.since_recovery).max(idle_time / 2) >= self.outage_max {
+            return KeepAliveAction::Close;
+        }
+        let (action, interval) = if idle_time >= limits::PEER_SILENCE_MIN {
+            (KeepAliveAction::Probe, limits::OUTAGE_PROBE_INTERVAL)
+        } else if self.since_reply >= limits::REPLY_INTERVAL {
+            (KeepAliveAction::Ping, limits::TUNNEL_KEEP_ALIVE)
+        } else {
+            return KeepAliveAction::Wait;
+        };
+        if self.since_ping < interval {
+            return KeepAliveAction::Wait;
+        }
+        self.since_ping = Duration::ZERO;
+        action
+    }
+}
+
+/// Why an unresponsive connection need not wait for the end of an outage.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Evidence {
+    /// The gateway has connected again after a restart.
+    Restarted,
+    /// Another gateway of its cluster responds, so the path is up.
+    OnlyPeerIsSilent,
+}
+
+impl Evidence {
+    /// `silent_alone` is how long all connections to the peer have been unresponsive while another
+    /// gateway of its cluster has responded.
+    pub fn find(has_restarted: bool, silent_alone: Duration) -> Option<Self> {
+        let is_alone = silent_alone >= limits::SILENT_ALONE_MAX;
+        has_restarted.then_some(Self::Restarted).or(is_alone.then_some(Self::OnlyPeerIsSilent))
+    }
+
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Restarted => "the gateway has restarted",
+            Self::OnlyPeerIsSilent => "the gateway is silent while another of its cluster responds",
+        }
     }
 }
 

@@ -7,6 +7,7 @@
 //! - `memory`: how large a buffer may become
 
 pub mod congestion;
+pub mod delivery;
 pub mod early_data;
 pub mod keep_alive;
 pub mod limits;

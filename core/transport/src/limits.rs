@@ -64,7 +64,7 @@ pub(crate) const WINDOW_BORROW_DIVISOR: usize = 4;
 /// Initial congestion window: enough for a burst of a hundred new flows.
 pub(crate) const CONGESTION_INITIAL_WINDOW_PACKETS: u32 = 200;
 /// The queueing delay that the initial window may cause on a link that is known to be slow. Other
-/// tunnels on that link close after a second of silence.
+/// tunnels on that link are avoided after a second of silence.
 pub(crate) const CONGESTION_INITIAL_QUEUE_MAX: Duration = Duration::from_millis(200);
 /// In slow start, a window leaves in a burst that takes this part of the round trip, but no less
 /// than this time, in which the hosts' delays are small.
@@ -99,18 +99,37 @@ pub(crate) const PACING_LONG_PATH: Duration = Duration::from_millis(10);
 
 // liveness of tunnel connections
 
-/// A congested connection may be idle for this many times its queueing delay. That leaves time
-/// for the peer's second and third probe.
-pub(crate) const IDLE_QUEUE_DELAYS: u32 = 12;
-/// The longest idle time on a congested path. It equals QUIC's own idle timeout.
-pub const CONGESTED_IDLE_TIME_MAX: Duration = Duration::from_secs(10);
-/// A QUIC ping is overdue after this many probe timeouts, so one lost packet is not congestion.
-pub(crate) const PING_OVERDUE_PTOS: u32 = 2;
-/// The least such time. It equals TCP's shortest retransmission timeout.
-pub(crate) const PING_OVERDUE_MIN: Duration = Duration::from_millis(200);
-/// A connection that receives this much in one `TUNNEL_TICK` carries more than pings. It is less
-/// than one full packet.
-pub(crate) const BUSY_TICK_BYTES_MIN: u64 = 1_000;
+/// A connection without a reply for this long pings, which reveals an outage of one direction.
+pub(crate) const REPLY_INTERVAL: Duration = Duration::from_millis(500);
+/// Flows resume within this time after an outage.
+pub const OUTAGE_PROBE_INTERVAL: Duration = Duration::from_secs(1);
+/// How long a gateway may be the only unresponsive one of its cluster. After a common outage, the
+/// connections to all of them recover within two probe intervals.
+pub(crate) const SILENT_ALONE_MAX: Duration = Duration::from_secs(5);
+
+// what a path delivers
+
+/// A path is judged in periods of this length. Each has two samples of every worker.
+pub(crate) const DELIVERY_PERIOD: Duration = Duration::from_millis(1_950);
+/// Consecutive periods that must agree.
+pub(crate) const DELIVERY_PERIODS_MIN: u32 = 2;
+/// The loss in percent that starves a sender of full packets, and any sender. QUIC copes with less.
+pub(crate) const STARVED_BULK_LOSS_PERCENT: u64 = 8;
+pub(crate) const STARVED_LOSS_PERCENT: u64 = 25;
+/// Fewer lost packets in a sample say nothing.
+pub(crate) const STARVED_LOST_MIN: u64 = 3;
+/// The mean size from which packets count as full.
+pub(crate) const STARVED_PACKET_BYTES_MIN: u64 = 800;
+/// How long TCP is tried, which leaves time for the next large call.
+pub(crate) const TCP_TRIAL_TIME: Duration = Duration::from_secs(60);
+/// TCP must deliver this many times as much as QUIC did.
+pub(crate) const TCP_TRIAL_GAIN: u64 = 2;
+/// How long the result of a trial holds. The next trial slows some calls down again.
+pub(crate) const TCP_TRIAL_RESULT_TIME: Duration = Duration::from_secs(600);
+/// The queueing delay from which a path is reported as congested.
+pub(crate) const CONGESTED_QUEUE_DELAY: Duration = Duration::from_millis(500);
+/// How often a path that drops large packets is tested again. Its report lasts twice as long.
+pub const LARGE_PACKET_TEST_INTERVAL: Duration = Duration::from_secs(30);
 
 // the tunnel over TCP
 

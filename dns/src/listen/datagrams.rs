@@ -4,6 +4,7 @@
 use std::io::{self, IoSlice, IoSliceMut};
 use std::net::{IpAddr, Shutdown, SocketAddr, SocketAddrV4, SocketAddrV6, UdpSocket};
 use std::os::fd::{AsFd, AsRawFd};
+use std::sync::Arc;
 
 use crate::limits;
 use nix::cmsg_space;
@@ -13,12 +14,13 @@ use nix::sys::socket::{
     ControlMessage, ControlMessageOwned, MsgFlags, MultiHeaders, SockaddrStorage, getsockopt,
     recvmmsg, sendmmsg, sendmsg, sendto, setsockopt, sockopt,
 };
+use rialto_wire::reload::{self, Phase, sockets};
 use smallvec::SmallVec;
 use socket2::{Domain, Protocol, SockRef, Socket, Type};
 
 #[derive(Debug)]
 pub(crate) struct DnsUdpSocket {
-    socket: UdpSocket,
+    socket: Arc<UdpSocket>,
     /// Whether it is bound to the unspecified address.
     is_wildcard: bool,
 }
@@ -34,6 +36,10 @@ pub(crate) struct ReturnPath {
 
 impl DnsUdpSocket {
     pub(crate) fn bind(address: SocketAddr, count: usize) -> io::Result<Vec<Self>> {
+        let inherited = sockets::take_all(Type::DGRAM, address);
+        if !inherited.is_empty() {
+            return Ok(inherited.into_iter().map(|socket| Self::new(socket, address)).collect());
+        }
         // Bind without `SO_REUSEPORT` first. Otherwise another resolver that also sets it would
         // silently take some of the queries.
         let address = UdpSocket::bind(address)?.local_addr()?;
@@ -53,8 +59,13 @@ impl DnsUdpSocket {
         // for each packet. `send` returns to it if a response needs fragments.
         replace_mtu_discovery(&socket, libc::IP_PMTUDISC_WANT, libc::IP_PMTUDISC_DO);
         super::grow_receive_buffer(&socket)?;
+        socket.set_read_timeout(Some(limits::DNS_READ_TIME_MAX))?;
         socket.bind(&address.into())?;
-        Ok(Self { socket: socket.into(), is_wildcard })
+        Ok(Self::new(socket, address))
+    }
+
+    fn new(socket: Socket, address: SocketAddr) -> Self {
+        Self { socket: sockets::share(socket.into()), is_wildcard: address.ip().is_unspecified() }
     }
 
     pub(crate) fn address(&self) -> io::Result<SocketAddr> {
@@ -98,6 +109,10 @@ impl DnsUdpSocket {
 
     /// Interrupts current and future blocking reads; responses can still be sent.
     pub(crate) fn shutdown_read(&self) {
+        // It would also end the reads of another process. The read timeout wakes this one.
+        if reload::phase() != Phase::Serving {
+            return;
+        }
         // The kernel returns ENOTCONN, but still wakes the reader.
         let _ = SockRef::from(&self.socket).shutdown(Shutdown::Read);
     }

@@ -15,6 +15,7 @@ use hickory_server::net::runtime::iocompat::AsyncIoTokioAsStd;
 use hickory_server::net::tcp::TcpStream as Messages;
 use hickory_server::proto::op::SerialMessage;
 use hickory_server::server::TimeoutStream;
+use rialto_wire::reload;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
@@ -26,6 +27,14 @@ use tokio_util::sync::CancellationToken;
 use super::{DnsServer, DnsTransport, QueryAction};
 use crate::sources::SourceLimiter;
 
+/// After a reload, open connections get the time to finish their queries.
+async fn must_close(stop: &CancellationToken) {
+    stop.cancelled().await;
+    if reload::phase().is_replaced() {
+        tokio::time::sleep(limits::SHUTDOWN_GRACE).await;
+    }
+}
+
 impl DnsServer {
     /// Serves one TCP listener until `stop`, with TLS if `tls` is set.
     pub(crate) async fn serve_tcp(
@@ -34,6 +43,9 @@ impl DnsServer {
         tls: Option<TlsAcceptor>,
         stop: CancellationToken,
     ) -> io::Result<()> {
+        if stop.run_until_cancelled(reload::owned()).await.is_none() {
+            return Ok(());
+        }
         let permits = Arc::new(Semaphore::new(limits::DNS_TCP_CONNECTIONS_MAX));
         let sources = SourceLimiter::new(limits::DNS_TCP_CONNECTIONS_PER_SOURCE_MAX);
         let mut connections = JoinSet::new();
@@ -65,7 +77,7 @@ impl DnsServer {
             connections.spawn(async move {
                 let _permits = (permit, source_permit);
                 let served = tokio::select! {
-                    () = stop.cancelled() => return,
+                    () = must_close(&stop) => return,
                     served = server.serve_client(stream, client, tls) => served,
                 };
                 if let Err(error) = served {

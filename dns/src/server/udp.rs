@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crate::limits;
+use rialto_wire::reload;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
@@ -21,6 +22,9 @@ impl DnsServer {
         socket: Arc<DnsUdpSocket>,
         stop: CancellationToken,
     ) -> std::io::Result<()> {
+        if stop.run_until_cancelled(reload::owned()).await.is_none() {
+            return Ok(());
+        }
         let tasks = TaskTracker::new();
         let forwards = tasks.clone();
         let runtime = Handle::current();
@@ -76,7 +80,9 @@ impl DnsServer {
                     }
                 }
             });
-            if let Err(error) = received {
+            if let Err(error) = received
+                && error.kind() != std::io::ErrorKind::WouldBlock
+            {
                 // Usually an error from an earlier response whose client is gone.
                 tracing::debug!(%error, "no query was received");
             }

@@ -21,6 +21,10 @@ pub struct HttpConfig {
     /// An endpoint that does not accept a connection within this time is skipped.
     #[serde(with = "duration")]
     pub connect_time_max: Duration,
+    /// A request ends if its client stops sending the body or reading the response for this long.
+    /// An edge defaults to `http1.bodyIdleTimeMax`, and other gateways to no limit.
+    #[serde(with = "duration::option", skip_serializing_if = "Option::is_none")]
+    pub stall_time_max: Option<Duration>,
     /// Maximum number of interim (1xx) responses before the final response.
     pub interim_responses_max: u32,
     pub http1: Http1Config,
@@ -75,6 +79,7 @@ impl Default for HttpConfig {
             header_time_max: limits::HTTP_HEAD_TIMEOUT,
             idle_time_max: limits::HTTP_CLIENT_IDLE,
             connect_time_max: limits::ENDPOINT_CONNECT_TIME_MAX,
+            stall_time_max: None,
             interim_responses_max: limits::HTTP_INTERIM_RESPONSES_MAX,
             http1: Http1Config::default(),
             http2: Http2Config::default(),
@@ -149,6 +154,7 @@ impl HttpConfig {
             ("idleTimeMax", self.idle_time_max),
             ("connectTimeMax", self.connect_time_max),
             ("http1.bodyIdleTimeMax", http1.body_idle_time_max),
+            ("stallTimeMax", self.stall_time_max.unwrap_or(year)),
             ("http1.halfCloseTimeMax", http1.half_close_time_max),
             ("http1.lingerTimeMax", http1.linger_time_max),
             ("http1.endpointIdleTimeMax", http1.endpoint_idle_time_max),

@@ -53,6 +53,14 @@ pub(crate) const HTTP2_STREAMS_MAX: u32 = 4_096;
 /// Default window of a stream, as in nginx and HAProxy: 1 Gbit/s at the 0.5 ms between a workload
 /// and its gateway.
 pub(crate) const HTTP2_STREAM_WINDOW_BYTES: u32 = 64 * 1024;
+/// What a stream's window may grow by at an edge: 1 Gbit/s at 130 ms.
+pub(crate) const HTTP2_EXTRA_WINDOW_BYTES_MAX: usize = 16 * 1024 * 1024;
+/// For a body of unknown length, it grows by this multiple of what has been forwarded at speed.
+pub(crate) const HTTP2_WINDOW_GROWTH_FACTOR: usize = 32;
+/// The round trip to a client until it has acknowledged the settings.
+pub(crate) const HTTP2_INITIAL_ROUND_TRIP: Duration = Duration::from_millis(100);
+/// A slow reader catches up in bursts, so its endpoint's connection is avoided this much longer.
+pub(crate) const HTTP2_HELD_UP_TIME: Duration = Duration::from_millis(250);
 /// The largest connection window (RFC 9113 section 6.9.1). The windows of all streams fit into it,
 /// so stalled streams never block another one.
 pub(crate) const HTTP2_CONNECTION_WINDOW_BYTES: u32 = (1 << 31) - 1;

@@ -47,3 +47,6 @@ pub(crate) const EDGE_TLS_UNREAD_BYTES_MAX: usize = 20 * 1024;
 pub(crate) const EDGE_TLS_HANDSHAKE_BYTES: usize = 16 * 1024;
 /// Chunks that are encrypted at once: two records of chunks that each came in one QUIC packet.
 pub(crate) const EDGE_TLS_SLICES_MAX: usize = 32;
+
+/// Bytes of a relay's read that also asks how much is left. Its buffer must be zeroed first.
+pub(crate) const FIRST_READ_BYTES_MAX: usize = 4096;

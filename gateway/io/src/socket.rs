@@ -6,6 +6,8 @@ use std::task::{Poll, ready};
 use std::time::Duration;
 
 use crate::limits;
+use nix::libc;
+use nix::sys::socket::{setsockopt, sockopt};
 use socket2::{SockRef, Socket, TcpKeepalive};
 use tokio::io::{Interest, ReadBuf};
 use tokio::net::TcpStream;
@@ -13,9 +15,11 @@ use tokio::net::TcpStream;
 mod send;
 mod stats;
 pub mod tls;
+mod urgent;
 
 pub use send::{poll_send, poll_send_slices, try_send_with_fin};
 pub use stats::{AckTimer, TcpStats};
+pub use urgent::UrgentSafeReader;
 
 /// Sets `TCP_NODELAY`, a low limit on unsent bytes, and keepalive.
 pub fn configure(stream: &TcpStream) {
@@ -29,14 +33,40 @@ pub fn set_options(socket: &Socket) -> io::Result<()> {
     let keepalive = TcpKeepalive::new()
         .with_time(limits::TCP_KEEPALIVE)
         .with_interval(limits::TCP_KEEPALIVE / 4);
+    urgent::report_unread(socket);
     socket.set_tcp_nodelay(true)?;
     socket.set_tcp_notsent_lowat(limits::TCP_UNSENT_BYTES_MAX)?;
     socket.set_tcp_keepalive(&keepalive)
 }
 
+/// Since Linux 6.15.
+const TCP_RTO_MAX_MS: libc::c_int = 44;
+
+#[derive(Debug, Clone, Copy)]
+struct RetransmissionTimeoutMax;
+
+nix::setsockopt_impl!(
+    RetransmissionTimeoutMax,
+    libc::IPPROTO_TCP,
+    TCP_RTO_MAX_MS,
+    u32,
+    sockopt::SetStruct<u32>
+);
+
+/// Stops the retransmission timeout from doubling beyond `time_max`, which is 1 to 120 s.
+pub fn limit_backoff(stream: &TcpStream, time_max: Duration) -> io::Result<()> {
+    let milliseconds = u32::try_from(time_max.as_millis()).unwrap_or(u32::MAX);
+    Ok(setsockopt(stream, RetransmissionTimeoutMax, &milliseconds)?)
+}
+
 /// Makes the socket send RST instead of FIN when it is dropped.
 pub fn reset_on_drop(stream: &TcpStream) {
-    if let Err(error) = SockRef::from(stream).set_linger(Some(Duration::ZERO)) {
+    set_incomplete(stream, true);
+}
+
+/// While a socket's data is incomplete, closing it sends RST, even if this process is killed.
+pub fn set_incomplete(stream: &TcpStream, is_incomplete: bool) {
+    if let Err(error) = SockRef::from(stream).set_linger(is_incomplete.then_some(Duration::ZERO)) {
         tracing::debug!(%error, "socket option not set");
     }
 }
@@ -46,18 +76,25 @@ pub fn reset_on_drop(stream: &TcpStream) {
 pub struct ResetGuard<'a> {
     pub stream: &'a mut TcpStream,
     pub is_complete: bool,
+    is_armed: bool,
 }
 
 impl<'a> ResetGuard<'a> {
     pub fn new(stream: &'a mut TcpStream) -> Self {
-        Self { stream, is_complete: false }
+        Self { stream, is_complete: false, is_armed: false }
+    }
+
+    /// Also covers a crash of this process, for data whose end only the FIN shows.
+    pub fn armed(stream: &'a mut TcpStream) -> Self {
+        set_incomplete(stream, true);
+        Self { stream, is_complete: false, is_armed: true }
     }
 }
 
 impl Drop for ResetGuard<'_> {
     fn drop(&mut self) {
-        if !self.is_complete {
-            reset_on_drop(self.stream);
+        if self.is_armed == self.is_complete {
+            set_incomplete(self.stream, !self.is_complete);
         }
     }
 }

@@ -194,7 +194,9 @@ impl Outbound<'_> {
                 let has_tried = self.retries.tried().next().is_some();
                 let reason = if has_tried { "all_tried" } else { "no_choice" };
                 // The last attempt's error is more useful than "no target left".
-                let last = state.last_error.take();
+                let prefers_fallback =
+                    |last: &Rejection| last.reason == SILENCE && self.query.has_fallback(tables);
+                let last = state.last_error.take().filter(|last| !prefers_fallback(last));
                 let rejection = last.unwrap_or_else(|| Rejection::from_error(refusal, reason));
                 let mut denial = self.access_denial(tables, &rejection);
                 let token = self.request.and_then(|request| request.token);
@@ -406,15 +408,26 @@ impl PeerAttempt<'_> {
 
     /// Handles a peer that missed its accept timeout. Returns whether to fail over. If no other
     /// target can serve the call, it keeps waiting, because the peer may only be slow.
-    pub(crate) fn on_accept_timeout(&self) -> bool {
-        // Other calls then avoid this peer.
-        self.shared.pool.mark_suspect(self.peer);
+    pub(crate) fn on_accept_timeout(&self, connection: &TunnelConnection) -> bool {
+        let pool = &self.shared.pool;
+        // Other calls then avoid this peer. They already avoid an unresponsive connection.
+        if !connection.is_unresponsive() {
+            pool.mark_suspect(self.peer);
+        }
+        let has_other_way =
+            || pool.has_replacement(self.peer, connection) || self.query.has_fallback(self.tables);
         let retries = self.retry.retries;
         let peer = TriedTarget::Gateway(self.peer.clone());
         let tried: Vec<TriedTarget> = retries.tried().cloned().chain([peer]).collect();
         let Self { shared, tables, query, .. } = *self;
         retries.may_abandon_gateway()
-            && TargetSelector { shared, tables, query }.choose(&tried).is_ok()
+            && (TargetSelector { shared, tables, query }.choose(&tried).is_ok()
+                || (connection.is_stalled() && has_other_way()))
+    }
+
+    /// How long a call that can go nowhere else waits for the peer's acceptance.
+    pub(crate) fn accept_time_max(&self) -> Duration {
+        limits::FLOW_OPEN_TIME_MAX.max(self.shared.pool.endpoint().outage_max)
     }
 
     /// Waits until the peer accepts a TCP connection or a UDP flow. A flow keeps waiting for a slow
@@ -429,8 +442,11 @@ impl PeerAttempt<'_> {
             let started = Instant::now();
             loop {
                 connection.response_overdue().await;
-                let fails_over = self.on_accept_timeout() && may_fail_over();
-                if fails_over || started.elapsed() >= limits::FLOW_OPEN_TIME_MAX {
+                // After the flow's own deadline there would be no further attempt.
+                let fails_over = self.on_accept_timeout(connection)
+                    && started.elapsed() < limits::FLOW_OPEN_TIME_MAX
+                    && may_fail_over();
+                if fails_over || started.elapsed() >= self.accept_time_max() {
                     return;
                 }
             }
@@ -456,11 +472,13 @@ impl PeerAttempt<'_> {
     }
 }
 
+const SILENCE: &str = "silence";
+
 /// The error for a peer gateway that neither accepted nor refused in time.
 pub(crate) fn peer_timed_out() -> AttemptError {
     let text = "a gateway of the service's cluster did not respond, and the request may have been \
          processed; check that the cluster is reachable";
-    let rejection = Rejection::new(Code::UpstreamTimeout, "silence", text);
+    let rejection = Rejection::new(Code::UpstreamTimeout, SILENCE, text);
     AttemptError::with_rejection(AttemptFailure::NotAccepted, rejection)
 }
 

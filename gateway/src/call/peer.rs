@@ -36,7 +36,7 @@ pub(crate) fn admit(
 
 /// Registers an inbound flow, unless the gateway is draining or at its flow limit.
 pub(crate) fn acquire_flow(shared: &WorkerState) -> Result<FlowGuard, StreamRefusal> {
-    if shared.flows.is_draining() {
+    if shared.flows.refuses_peers() {
         return Err(StreamRefusal::new(RefusalCode::Draining, "the gateway is stopping"));
     }
     let too_many = || StreamRefusal::new(RefusalCode::Overloaded, "too many flows are open");

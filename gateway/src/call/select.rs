@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use rialto_gateway_tunnel::pool::PeerId;
 use rialto_routing::choose::{self, CallError, Choice, NoTrace, RouteRequest, Stage};
+use rialto_routing::failure::fallback;
 use rialto_routing::failure::retry::{Retries, TriedTarget};
 use rialto_types::error::Code;
 use rialto_types::id::{EndpointName, ServiceName};
@@ -74,6 +75,14 @@ pub(crate) struct TargetQuery<'a> {
     pub(crate) draw: u64,
 }
 
+impl TargetQuery<'_> {
+    pub(super) fn has_fallback(&self, tables: &Tables) -> bool {
+        matches!(self.flow, choose::FlowKind::Http(_))
+            && fallback::configured(&tables.snapshot, self.service, Code::NoHealthyEndpoint)
+                .is_some()
+    }
+}
+
 /// Collects the reasons for choosing a cluster. The span already records the gateway or endpoint.
 #[derive(Default)]
 struct ReasonCollector(String);
@@ -132,7 +141,11 @@ impl<'a> TargetSelector<'a> {
                 Err(_) if retries.readmit_targets() => continue,
                 Err(refusal) => {
                     let is_nobody_up = refusal.code == Code::NoHealthyEndpoint;
-                    let lost = is_nobody_up.then(|| pool.reconnect_deadline()).flatten();
+                    let silent =
+                        || pool.outage_deadline().filter(|_| !self.query.has_fallback(self.tables));
+                    let lost = is_nobody_up
+                        .then(|| silent().or_else(|| pool.reconnect_deadline()))
+                        .flatten();
                     let Some(until) = lost else { return Err(refusal) };
                     until
                 }

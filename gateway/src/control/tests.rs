@@ -139,6 +139,7 @@ async fn start(dir: &Path) -> (Running, CancellationToken) {
         agent: None,
         udp: crate::config::UdpLimits::default(),
         tunnel: TunnelConfig {
+            outage_max: limits::OUTAGE_MAX_DEFAULT,
             early_data: false,
             outbound_only: false,
             listen: (Ipv4Addr::LOCALHOST, 0).into(),
@@ -157,6 +158,7 @@ async fn start(dir: &Path) -> (Running, CancellationToken) {
         otlp: None,
         trace_share: None,
         handover_time_max: Duration::ZERO,
+        reload_drain_time_max: Duration::ZERO,
         caller_grace: None,
         drain_time_max: Duration::from_secs(5),
         certificate_grace: Duration::ZERO,

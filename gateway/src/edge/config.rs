@@ -61,6 +61,8 @@ pub struct EdgeConfig {
     pub handover_time_max: Duration,
     #[serde(default = "config::drain_default", with = "duration")]
     pub drain_time_max: Duration,
+    #[serde(default = "config::reload_drain_default", with = "duration")]
+    pub reload_drain_time_max: Duration,
     #[serde(default = "config::certificate_grace_default", with = "duration")]
     pub certificate_grace: Duration,
 }
@@ -74,6 +76,8 @@ pub struct EdgeTunnelConfig {
     pub carriers: TransportMode,
     pub mtu_max: u16,
     pub send_window_bytes: u64,
+    #[serde(with = "duration")]
+    pub outage_max: Duration,
 }
 
 impl EdgeConfig {
@@ -90,8 +94,10 @@ impl EdgeConfig {
 
     /// The part that an edge shares with an east-west gateway.
     pub(crate) fn common(&self) -> Config {
-        let EdgeTunnelConfig { source, carriers, mtu_max, send_window_bytes } = self.tunnel;
+        let EdgeTunnelConfig { source, carriers, mtu_max, send_window_bytes, outage_max } =
+            self.tunnel;
         let mut http = self.http;
+        http.stall_time_max.get_or_insert(http.http1.body_idle_time_max);
         http.http2.streams_max = http.http2.streams_max.min(self.client_streams_max.get());
         Config {
             id: self.id.clone(),
@@ -107,6 +113,7 @@ impl EdgeConfig {
                 mtu_max,
                 send_window_bytes,
                 early_data: false,
+                outage_max,
             },
             workers: self.workers,
             memory_budget_bytes: self.memory_budget_bytes,
@@ -120,6 +127,7 @@ impl EdgeConfig {
             trace_share: self.trace_share,
             handover_time_max: self.handover_time_max,
             drain_time_max: self.drain_time_max,
+            reload_drain_time_max: self.reload_drain_time_max,
             certificate_grace: self.certificate_grace,
             caller_grace: None,
         }
@@ -133,6 +141,7 @@ impl Default for EdgeTunnelConfig {
             carriers: TransportMode::default(),
             mtu_max: config::mtu_default(),
             send_window_bytes: config::send_window_default(),
+            outage_max: limits::OUTAGE_MAX_DEFAULT,
         }
     }
 }

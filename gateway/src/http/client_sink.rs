@@ -12,7 +12,7 @@ use bytes::Buf;
 use futures::FutureExt;
 use rialto_gateway_http::chunks::Chunks;
 use rialto_gateway_io::socket::tls::ClientTls;
-use rialto_gateway_io::socket::try_send_with_fin;
+use rialto_gateway_io::socket::{set_incomplete, try_send_with_fin};
 use tokio::io::{AsyncWriteExt, Interest};
 use tokio::net::TcpStream;
 use tokio::net::tcp::WriteHalf;
@@ -112,6 +112,10 @@ impl ChunkSink for ClientSink<'_> {
             None => send_all(self.half.as_ref(), chunks).await,
             Some(tls) => tls.send_all(self.half.as_ref(), chunks).await,
         }
+    }
+
+    fn set_incomplete(&mut self, is_incomplete: bool) {
+        set_incomplete(self.half.as_ref(), is_incomplete);
     }
 
     fn expect_last_write(&mut self) {

@@ -47,8 +47,9 @@ impl<'a> EndpointCall<'a> {
     /// A connection from the pool, or a new one.
     pub(super) async fn connect(&self, time_max: Duration) -> Option<UpstreamConnection> {
         let address = self.attempt.address;
+        let key = self.http.upstreams.key(address, &self.attempt.flow.caller);
         let connected =
-            self.http.upstreams.connect(address, self.upstream.protocol, self.head, time_max);
+            self.http.upstreams.connect(key, self.upstream.protocol, self.head, time_max);
         let connected = connected.await.inspect_err(|error| {
             tracing::debug!(endpoint = %address, error = %Chain(error), "endpoint not connected");
             self.report_health(Outcome::Failed(Cause::ConnectFailure));
@@ -128,6 +129,9 @@ impl<'a> EndpointCall<'a> {
         now: Instant,
     ) -> Option<Outcome> {
         let timing = &self.attempt.flow.timing;
+        if timing.is_client_at_fault.get() {
+            return None;
+        }
         let outcome = match result {
             Ok(response) => Outcome::from_response(response.status, response.grpc_status),
             Err(ExchangeError::RetriableStatus(status)) => Outcome::from_response(*status, None),

@@ -11,7 +11,6 @@
 
 use std::io;
 use std::pin::pin;
-use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Buf;
@@ -26,10 +25,9 @@ use rialto_gateway_http::hop::ClientConnection;
 use rialto_gateway_tunnel::header::StreamRefusal;
 use rialto_routing::outcome::http_status_of_grpc;
 use rialto_types::resource::route::HeaderModifier;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 use super::alarm::LazyAlarm;
-use super::replay::ReplayBuffer;
 use super::session::SessionHeaders;
 use super::transport::{AcceptError, ChunkSink, ChunkSource};
 use crate::observe::Observer;
@@ -43,14 +41,15 @@ mod request;
 mod response_body;
 mod throttled;
 mod timeouts;
+mod upload;
 mod websocket;
 
-use convert::encode_request_head;
 use progress::ExchangeProgress;
 pub(crate) use request::{ProxyRequest, read_request_head};
 use response_body::{BodyRelay, read_upstream};
 use throttled::Throttled;
 use timeouts::wait_for_timeout;
+use upload::{UploadError, finish_after_response, upload};
 
 /// The options that all attempts of a request share.
 #[derive(Clone, Copy)]
@@ -61,6 +60,8 @@ pub(crate) struct RequestOptions<'a> {
     pub(crate) may_upgrade: bool,
     /// Whether the request body has no idle timeout. In a gRPC stream, the two sides take turns.
     pub(crate) may_pause: bool,
+    /// Whether the client may wait for the service before it sends its body.
+    pub(crate) expects_continue: bool,
     /// Whether the client's connection may stay open.
     pub(crate) keep_alive: bool,
     /// Signals draining, which closes WebSockets.
@@ -102,6 +103,10 @@ pub(crate) struct AcceptTimeout<'a> {
     pub(crate) ping: &'a dyn Fn(),
     /// Called on each timeout. Returns whether to fail over; otherwise the attempt keeps waiting.
     pub(crate) on_timeout: &'a dyn Fn() -> bool,
+    /// How long it keeps waiting.
+    pub(crate) wait_max: Duration,
+    /// When to look again whether the connection has stalled; `None` if it has.
+    pub(crate) time_until_stalled: &'a dyn Fn() -> Option<Duration>,
 }
 
 impl RequestOptions<'_> {
@@ -111,6 +116,8 @@ impl RequestOptions<'_> {
             client_version: request.version(),
             may_upgrade: request.upgrade().is_some(),
             may_pause: request.is_grpc(),
+            expects_continue: request.framing() != Framing::None
+                && request.headers().value(b"expect").is_some(),
             keep_alive: request.is_persistent(),
             flows: None,
             changes: None,
@@ -140,6 +147,8 @@ pub(crate) struct RequestLimits {
     pub(crate) header_timeout: Duration,
     /// How long an HTTP/1.1 client may pause its request body.
     pub(crate) body_idle_timeout: Duration,
+    /// How long any client may stop sending its request or reading its response.
+    pub(crate) stall_timeout: Option<Duration>,
     pub(crate) connect_timeout: Duration,
     pub(crate) half_close_timeout: Duration,
     pub(crate) interim_responses_max: u32,
@@ -152,6 +161,7 @@ impl From<&config::HttpConfig> for RequestLimits {
             keep_alive_timeout: config.idle_time_max,
             header_timeout: config.header_time_max,
             body_idle_timeout: config.http1.body_idle_time_max,
+            stall_timeout: config.stall_time_max,
             connect_timeout: config.connect_time_max,
             half_close_timeout: config.http1.half_close_time_max,
             interim_responses_max: config.interim_responses_max,
@@ -253,8 +263,7 @@ pub(crate) async fn run<C: ChunkSource, U: ChunkSource>(
 ) -> Result<Response, ExchangeError> {
     let progress = ExchangeProgress::default();
     progress.can_replay.set(request.can_replay());
-    // Only the gateway of an HTTP/1.1 client enforces the body idle timeout.
-    progress.may_pause.set(options.request.may_pause || request.source.sends_neutral());
+    progress.is_http1_client.set(!request.source.sends_neutral());
     request.body.limit_trailers(&options.request.limits.headers);
     let (source, sink) = upstream;
     let sink = &mut Throttled { sink, throttle: options.throttle, progress: &progress };
@@ -264,7 +273,7 @@ pub(crate) async fn run<C: ChunkSource, U: ChunkSource>(
         let mut download = pin!(download(source, client, &progress, options));
         let mut watch = pin!(wait_for_timeout(&progress, options, alarm));
         let mut is_uploading = true;
-        loop {
+        let result = loop {
             tokio::select! {
                 biased;
                 sent = &mut upload, if is_uploading => match sent {
@@ -276,8 +285,23 @@ pub(crate) async fn run<C: ChunkSource, U: ChunkSource>(
                 done = &mut download => break done,
                 expired = &mut watch => break Err(expired),
             }
+        };
+        if let Ok(response) = &result
+            && is_uploading
+            && progress.may_upload_on.get()
+        {
+            Box::pin(finish_after_response(upload, response.status, &progress, options)).await;
         }
+        result
     };
+    if let Ok(response) = &mut result
+        && response.keep_alive
+        && !progress.uploaded.get()
+    {
+        response.keep_alive =
+            progress.is_upload_stopped.get() && Box::pin(request.discard_rest()).await;
+    }
+
     match &mut result {
         Ok(_) => consume_eof(source),
         // After the deadline, it does not matter whether the timer or the upstream was first.
@@ -286,116 +310,7 @@ pub(crate) async fn run<C: ChunkSource, U: ChunkSource>(
         }
         Err(_) => {}
     }
-    result
-}
-
-enum UploadError {
-    Upstream,
-    Client,
-    Invalid(CodecError),
-}
-
-async fn upload<C: ChunkSource>(
-    head: Option<&RequestHead>,
-    request: &mut ProxyRequest<'_, C>,
-    sink: &mut impl ChunkSink,
-    progress: &ExchangeProgress,
-    options: &ExchangeOptions<'_>,
-) -> Result<(), UploadError> {
-    let mut inbox = Chunks::default();
-    let mut out = Chunks::default();
-    let mut http1 = head.and_then(|it| encode_request_head(it, sink.accepts_neutral(), &mut out));
-    let mut defers_accept = options.is_accept_deferred;
-    for chunk in request.replay.chunks().unwrap_or_default() {
-        out.push(chunk.clone());
-    }
-    loop {
-        let must_wait = |replay: &ReplayBuffer| replay.is_full() && !progress.accepted.get();
-        while !request.body.is_complete() && !must_wait(&request.replay) {
-            let arrived = if out.is_empty() {
-                progress.awaits_body.set(true);
-                let arrived = request.source.read(&mut inbox).await;
-                progress.awaits_body.set(false);
-                arrived
-            } else {
-                match try_read_more(request.source, &mut inbox, &out) {
-                    Some(arrived) => arrived,
-                    None => break,
-                }
-            };
-            match arrived {
-                Ok(true) => request.decode(&mut inbox, &mut out).map_err(UploadError::Invalid)?,
-                Ok(false) => return Err(UploadError::Invalid(CodecError::Truncated)),
-                Err(_) => return Err(UploadError::Client),
-            }
-            if progress.responded.get() {
-                request.replay.drop_excess();
-            }
-            progress.can_replay.set(request.can_replay());
-            progress.record_activity();
-        }
-        if defers_accept && request.body_bytes() > limits::HTTP_ACCEPT_DELAY_BYTES_MAX {
-            // The source gateway soon stops sending unless it receives the acceptance.
-            defers_accept = false;
-            progress.check_client.set(true);
-        }
-        if let Some(http1) = &mut http1 {
-            http1.convert(&mut out).map_err(UploadError::Invalid)?;
-        }
-        if !out.is_empty() {
-            write_upstream(sink, &mut out, progress).await.map_err(|_| UploadError::Upstream)?;
-            progress.record_activity();
-        }
-        if request.body.is_complete() {
-            progress.uploaded.set(true);
-            options.observer.inspect(|observer| observer.on_request_sent());
-            if !options.request.may_upgrade {
-                request.source.aborted().await;
-                return Err(UploadError::Client);
-            }
-            // Bytes after the head belong to the next request, unless the service upgrades.
-            progress.wait_for(&progress.upgraded).await;
-            request.is_upgraded = true;
-            return Box::pin(upload_upgraded(request, sink, progress)).await;
-        }
-        if must_wait(&request.replay) {
-            progress.wait_for(&progress.accepted).await;
-        }
-    }
-}
-
-/// Writes to the upstream. While the write is blocked, the upload does not read and cannot notice
-/// that a peer gateway cancelled, so the download checks for that.
-async fn write_upstream(
-    sink: &mut impl ChunkSink,
-    out: &mut Chunks,
-    progress: &ExchangeProgress,
-) -> io::Result<()> {
-    let mut write = pin!(sink.write(out));
-    if let Poll::Ready(written) = futures::poll!(&mut write) {
-        return written;
-    }
-    loop {
-        match Box::pin(timeout(limits::HTTP_BLOCKED_CHECK_INTERVAL, &mut write)).await {
-            Ok(written) => return written,
-            Err(_) => progress.check_client.set(!progress.upgraded.get()),
-        }
-    }
-}
-
-/// Relays the client's half of an upgraded connection until EOF. The service's half may continue.
-async fn upload_upgraded<C: ChunkSource>(
-    request: &mut ProxyRequest<'_, C>,
-    sink: &mut impl ChunkSink,
-    progress: &ExchangeProgress,
-) -> Result<(), UploadError> {
-    let mut frames = Chunks::default();
-    while request.source.read(&mut frames).await.map_err(|_| UploadError::Client)? {
-        request.upgraded_bytes += frames.remaining() as u64;
-        sink.write(&mut frames).await.map_err(|_| UploadError::Upstream)?;
-        progress.record_activity();
-    }
-    sink.shutdown().await.map_err(|_| UploadError::Upstream)
+    result.map_err(|error| progress.assign_blame(error, options))
 }
 
 /// Reads without waiting, so that more data can join the next write. Returns `None` if nothing has
@@ -425,19 +340,12 @@ async fn download(
     if head.is_upgrade() {
         progress.mark_upgraded();
     }
-    // A gRPC call that fails before its first message has its status in the headers.
     let grpc_status = head.grpc_status();
-    let status = grpc_status.map_or(head.status(), http_status_of_grpc);
-    if progress.can_replay.get()
-        && options.should_retry.is_some_and(|should_retry| should_retry(status))
-    {
-        return Err(ExchangeError::RetriableStatus(status));
-    }
-
+    check_retry(&head, grpc_status, progress, options)?;
     let framing = head.framing(options.request.is_head_request);
     let client_framing = convert::client_framing(&head, framing, options.request);
     let keep_alive = options.request.keep_alive
-        && progress.uploaded.get()
+        && (progress.uploaded.get() || progress.expects_rest_of_body(&head, options))
         && client_framing != Framing::UntilClose;
     let connection = if keep_alive { ClientConnection::KeepAlive } else { ClientConnection::Close };
     let mut out = convert::encode_response_head(&head, client_framing, connection, options);
@@ -453,7 +361,12 @@ async fn download(
         client.finish();
         return Ok(Response { status, body_bytes, ..Response::default() });
     }
-    let is_persistent = head.is_persistent() && framing != Framing::UntilClose;
+    // A faulty service sends the body that it must leave out, which the next caller would get.
+    let may_leave_bytes =
+        framing == Framing::None && !source.sends_neutral() && head.announces_body();
+    let is_persistent = head.is_persistent() && framing != Framing::UntilClose && !may_leave_bytes;
+    progress.is_opaque.set(head.is_upgrade());
+
     client.offer_parsed(head);
     let mut transfer = BodyRelay {
         body: convert::response_decoder(framing, client_framing, options.request),
@@ -464,11 +377,10 @@ async fn download(
         observer: options.observer,
         has_length: framing.length().is_some(),
         keep_alive,
+        has_stall_timeout: options.request.limits.stall_timeout.is_some(),
     };
     transfer.relay(source, client, progress).await?;
-    if !keep_alive {
-        client.finish();
-    }
+    transfer.finish(client, progress, options.request).await;
     Ok(Response {
         status,
         grpc_status: transfer.body.grpc_status().or(grpc_status),
@@ -476,6 +388,23 @@ async fn download(
         keep_alive,
         is_reusable: transfer.is_exact && is_persistent && progress.uploaded.get(),
     })
+}
+
+/// A gRPC call that fails before its first message has its status in the headers.
+fn check_retry(
+    head: &ResponseHead,
+    grpc_status: Option<u16>,
+    progress: &ExchangeProgress,
+    options: &ExchangeOptions<'_>,
+) -> Result<(), ExchangeError> {
+    let status = grpc_status.map_or(head.status(), http_status_of_grpc);
+    if progress.can_replay.get()
+        && options.should_retry.is_some_and(|should_retry| should_retry(status))
+    {
+        return Err(ExchangeError::RetriableStatus(status));
+    }
+
+    Ok(())
 }
 
 /// Forwards interim responses and returns the final head. Body bytes stay in `inbox`.
@@ -517,6 +446,7 @@ async fn read_head(
         if !head.is_interim() {
             return Ok(head);
         }
+        progress.handle_interim_response(options.observer);
         if options.request.client_version != HttpVersion::Http10 {
             let keep_alive = ClientConnection::KeepAlive;
             let mut out = convert::encode_response_head(&head, Framing::None, keep_alive, options);

@@ -70,7 +70,7 @@ pub(crate) async fn serve(
         alarm: LazyAlarm::new(timer),
         limits,
     };
-    let mut draining = pin!(http.shared.flows.drain_started());
+    let mut draining = pin!(http.shared.flows.refusals_started());
     let mut guard = Some(guard);
     while stream.serve_request().await == StreamAction::Reuse {
         drop(guard.take());

@@ -27,6 +27,7 @@ use super::transport::{ChunkSource, TcpSource};
 use super::{HttpContext, exchange, http2};
 use crate::ingress::Downstream;
 use crate::limits;
+use crate::shared::DrainPhase;
 
 /// Serves a local workload's connection until it closes, and hands it over if it turns out to be
 /// HTTP/2. Each request passes `first` before the other stages.
@@ -113,7 +114,7 @@ impl<D: FusedFuture<Output = ()>> IdleTimer<'_, D> {
 async fn serve_requests(client: &mut TcpClient<'_>) -> ConnectionAction {
     let flows = &*client.http.shared.flows;
     let timer = pin!(LazyAlarm::timer());
-    let draining = pin!(flows.drain_started().fuse());
+    let draining = pin!(flows.reached(DrainPhase::ClosingIdle).fuse());
     let mut idle = IdleTimer { alarm: LazyAlarm::new(timer), draining };
     loop {
         client.sink.expect_response();

@@ -115,7 +115,10 @@ impl StreamPools {
 
 fn is_usable(opened: &OpenedStream) -> bool {
     let connection = &opened.connection;
-    !connection.is_closed() && !connection.is_unresponsive() && !connection.load().is_retired()
+    !connection.is_closed()
+        && !connection.is_unresponsive()
+        && !connection.load().is_retired()
+        && !connection.load().is_last_resort()
 }
 
 /// Finishes the stream cleanly. The peer treats a stream that is dropped unfinished as an aborted

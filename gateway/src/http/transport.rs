@@ -85,6 +85,9 @@ pub(crate) trait ChunkSink {
     /// Announces that the connection closes after the next write.
     fn expect_last_write(&mut self) {}
 
+    /// While set, the receiver sees an error if the connection ends, even in a crash.
+    fn set_incomplete(&mut self, _is_incomplete: bool) {}
+
     /// Signals that no further message follows, on transports that do not signal it by closing.
     fn finish(&mut self);
 

@@ -1,10 +1,11 @@
 //! The connection pool for local endpoints. An HTTP/1.1 connection carries one request at a time.
 //!
 //! A connection returns to the pool only if request and response were consumed exactly. It is
-//! reused only if nothing arrived while it was idle. One client's response therefore never reaches
-//! another client.
+//! reused only if nothing arrived while it was idle. Callers share no connection, in case a faulty
+//! endpoint sends more later.
 
 use std::cell::{Cell, RefCell};
+use std::hash::{BuildHasher as _, RandomState};
 use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -14,6 +15,7 @@ use rialto_gateway_io::clock;
 use rialto_gateway_io::memory::MemoryBudget;
 use rialto_gateway_io::scratch::ScratchBuffer;
 use rialto_gateway_io::socket::configure;
+use rialto_routing::authorize::CallerInfo;
 use rialto_routing::detect::DownstreamProtocol;
 use rialto_types::resource::service::AppProtocol;
 use rustc_hash::FxHashMap;
@@ -26,6 +28,7 @@ use super::exchange::{self, ExchangeError, ExchangeOptions, ProxyRequest, Respon
 use super::http2::upstream as http2;
 use super::replay;
 use super::transport::{ChunkSink, ChunkSource, TcpSource};
+use super::upstream_key::{UpstreamKey, needs_own_connection};
 use crate::config;
 use crate::limits::{self, ENDPOINT_ACK_TIME_MAX};
 
@@ -37,8 +40,9 @@ use sink::EndpointSink;
 #[derive(Debug)]
 pub(crate) struct UpstreamPool {
     idle_max: Duration,
-    idle: RefCell<FxHashMap<SocketAddr, Vec<IdleConnection>>>,
+    idle: RefCell<FxHashMap<UpstreamKey, Vec<IdleConnection>>>,
     count: Cell<usize>,
+    hasher: RandomState,
     http2: http2::Http2Pool,
 }
 
@@ -52,7 +56,7 @@ struct IdleConnection {
 #[derive(Debug)]
 pub(crate) struct UpstreamConnection {
     transport: UpstreamTransport,
-    endpoint: SocketAddr,
+    key: UpstreamKey,
     pub(crate) is_reused: bool,
 }
 
@@ -68,14 +72,23 @@ impl UpstreamPool {
             idle_max: config.http1.endpoint_idle_time_max,
             idle: RefCell::default(),
             count: Cell::new(0),
+            hasher: RandomState::new(),
             http2: http2::Http2Pool::new(config.http2, budget),
         }
+    }
+
+    pub(crate) fn key(&self, endpoint: SocketAddr, caller: &CallerInfo) -> UpstreamKey {
+        let caller = match &caller.identity {
+            Some(identity) => self.hasher.hash_one(identity),
+            None => self.hasher.hash_one((&caller.cluster, caller.address)),
+        };
+        UpstreamKey { endpoint, caller, is_exclusive: false }
     }
 
     /// Returns the most recently used idle connection that suits the request, or a new one.
     pub(crate) async fn connect(
         &self,
-        endpoint: SocketAddr,
+        mut key: UpstreamKey,
         protocol: AppProtocol,
         request: &RequestHead,
         connect_time_max: Duration,
@@ -86,60 +99,63 @@ impl UpstreamPool {
             self.idle_max.min(limits::HTTP_UPSTREAM_IDLE_NO_RETRY)
         };
         let pooled = if protocol == AppProtocol::Http2 {
-            self.http2.checkout(endpoint).map(UpstreamTransport::Http2)
+            key.is_exclusive = needs_own_connection(request);
+            self.http2.checkout(key).map(UpstreamTransport::Http2)
         } else {
-            self.checkout(endpoint, idle_max).map(UpstreamTransport::Http1)
+            self.checkout(key, idle_max).map(UpstreamTransport::Http1)
         };
         match pooled {
-            Some(transport) => Ok(UpstreamConnection { transport, endpoint, is_reused: true }),
-            None => Box::pin(self.join_or_connect(endpoint, protocol, connect_time_max)).await,
+            Some(transport) => Ok(UpstreamConnection { transport, key, is_reused: true }),
+            None => Box::pin(self.join_or_connect(key, protocol, connect_time_max)).await,
         }
     }
 
     async fn join_or_connect(
         &self,
-        endpoint: SocketAddr,
+        key: UpstreamKey,
         protocol: AppProtocol,
         connect_time_max: Duration,
     ) -> io::Result<UpstreamConnection> {
         let began = Instant::now();
         if protocol == AppProtocol::Http2
-            && let Some(slot) = self.http2.join_dial(endpoint).await
+            && !key.is_exclusive
+            && let Some(slot) = self.http2.join_dial(key).await
         {
             let transport = UpstreamTransport::Http2(slot);
-            return Ok(UpstreamConnection { transport, endpoint, is_reused: true });
+            return Ok(UpstreamConnection { transport, key, is_reused: true });
         }
         // The dial that this request waited for may have succeeded for others only.
         let time_left = connect_time_max.saturating_sub(began.elapsed()).max(connect_time_max / 4);
-        self.connect_new(endpoint, protocol, time_left).await
+        self.connect_new(key, protocol, time_left).await
     }
 
     async fn connect_new(
         &self,
-        endpoint: SocketAddr,
+        key: UpstreamKey,
         protocol: AppProtocol,
         connect_time_max: Duration,
     ) -> io::Result<UpstreamConnection> {
         let connect = async {
-            let Ok(stream) = timeout(connect_time_max, TcpStream::connect(endpoint)).await else {
+            let Ok(stream) = timeout(connect_time_max, TcpStream::connect(key.endpoint)).await
+            else {
                 let text = "the endpoint did not accept a connection within `http.connectTimeMax`";
                 return Err(io::Error::new(io::ErrorKind::TimedOut, text));
             };
             stream.inspect(configure)
         };
         let transport = if protocol == AppProtocol::Http2 {
-            UpstreamTransport::Http2(self.http2.dial(endpoint, connect).await?)
+            UpstreamTransport::Http2(self.http2.dial(key, connect).await?)
         } else {
             let stream = connect.await?;
             SockRef::from(&stream).set_tcp_user_timeout(Some(ENDPOINT_ACK_TIME_MAX))?;
             UpstreamTransport::Http1(stream)
         };
-        Ok(UpstreamConnection { transport, endpoint, is_reused: false })
+        Ok(UpstreamConnection { transport, key, is_reused: false })
     }
 
-    fn checkout(&self, endpoint: SocketAddr, idle_max: Duration) -> Option<TcpStream> {
+    fn checkout(&self, key: UpstreamKey, idle_max: Duration) -> Option<TcpStream> {
         let mut idle = self.idle.borrow_mut();
-        let connections = idle.get_mut(&endpoint)?;
+        let connections = idle.get_mut(&key)?;
         let now = clock::for_timer(clock::coarse());
         // The last is the most recent. One that is too old for this request may still suit the
         // next.
@@ -153,12 +169,12 @@ impl UpstreamPool {
         None
     }
 
-    fn checkin(&self, endpoint: SocketAddr, stream: TcpStream) {
+    fn checkin(&self, key: UpstreamKey, stream: TcpStream) {
         if self.count.get() >= limits::HTTP_UPSTREAM_IDLE_MAX {
             return;
         }
         let mut idle = self.idle.borrow_mut();
-        let connections = idle.entry(endpoint).or_default();
+        let connections = idle.entry(key).or_default();
         if connections.len() < limits::HTTP_UPSTREAM_IDLE_PER_ENDPOINT_MAX {
             connections.push(IdleConnection { stream, since: clock::for_timer(clock::coarse()) });
             self.count.set(self.count.get() + 1);
@@ -205,7 +221,7 @@ pub(crate) async fn serve<C: ChunkSource>(
     scratch: &ScratchBuffer,
 ) -> Result<Response, ExchangeError> {
     loop {
-        let UpstreamConnection { transport, endpoint, is_reused } = connection;
+        let UpstreamConnection { transport, key, is_reused } = connection;
         let (protocol, failure) = match transport {
             UpstreamTransport::Http1(mut stream) => {
                 let result = {
@@ -220,7 +236,7 @@ pub(crate) async fn serve<C: ChunkSource>(
                 match result {
                     Ok(response) => {
                         if response.is_reusable && !head.has_connection_auth() {
-                            pool.checkin(endpoint, stream);
+                            pool.checkin(key, stream);
                         }
                         return Ok(response);
                     }
@@ -248,7 +264,7 @@ pub(crate) async fn serve<C: ChunkSource>(
             return Err(failure);
         }
         connection =
-            Box::pin(pool.connect_new(endpoint, protocol, options.request.limits.connect_timeout))
+            Box::pin(pool.connect_new(key, protocol, options.request.limits.connect_timeout))
                 .await
                 .map_err(|_| failure)?;
     }

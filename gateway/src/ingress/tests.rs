@@ -156,3 +156,7 @@ fn endpoints_at_the_gateways_own_listeners_are_loops() {
         assert_eq!(found, targets[..loops]);
     }
 }
+
+fn listen(address: SocketAddr) -> io::Result<TcpListener> {
+    TcpListener::from_std(super::listen(address)?.into())
+}

@@ -153,7 +153,7 @@ pub(crate) async fn relay_tunnel(
 ) -> Result<(), TcpRelayError> {
     let socket_ended = Cell::new(false);
     let end = &RelaySocket::new(owner, tls, send.round_trip());
-    let mut socket = ResetGuard::new(socket);
+    let mut socket = ResetGuard::armed(socket);
     let (mut read, mut write) = socket.stream.split();
     let both = async {
         tokio::try_join!(
@@ -177,6 +177,9 @@ pub(crate) async fn relay_tunnel(
     let Err(error) = outcome else { return Ok(()) };
     // A direction that ended cleanly was handed over completely, and its data must still arrive.
     if !socket_ended.get() {
+        if matches!(error, TcpRelayError::Client(_) | TcpRelayError::Endpoint(_)) {
+            Box::pin(end.wait_for_tunnel(send.connection())).await;
+        }
         send.reset(error.reset_code());
     }
     if !socket.is_complete {
@@ -191,7 +194,7 @@ pub(crate) async fn relay_sockets(
     endpoint: &mut TcpStream,
     meter: &RelayMeter<'_>,
 ) -> Result<(), TcpRelayError> {
-    let (mut client, mut endpoint) = (ResetGuard::new(client), ResetGuard::new(endpoint));
+    let (mut client, mut endpoint) = (ResetGuard::armed(client), ResetGuard::armed(endpoint));
     let (client_read, client_write) = client.stream.split();
     let (endpoint_read, endpoint_write) = endpoint.stream.split();
     let client_end = &RelaySocket::new(TcpRelayError::Client, tls, Duration::ZERO);

@@ -46,6 +46,10 @@ impl PendingGauge {
 }
 
 impl PendingRequestGuard {
+    pub(crate) fn into_counter(self) -> Rc<TrafficCounter> {
+        Rc::clone(&self.counter)
+    }
+
     pub(crate) fn new(counter: Rc<TrafficCounter>) -> Self {
         let gauge = &counter.pending;
         gauge.current.set(gauge.current.get() + 1);

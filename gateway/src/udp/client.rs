@@ -10,6 +10,7 @@ use std::task::{Context, Poll, Waker};
 use bytes::Bytes;
 use rialto_gateway_io::datagrams::UdpPeer;
 use rialto_types::id::ServiceName;
+use rialto_wire::reload;
 use tokio::time::Instant;
 
 use super::relay::{DatagramIo, UdpRelayError};
@@ -59,8 +60,13 @@ impl UdpDispatcher {
 
     /// Calls `start` for each new client. Dropping this future closes all its clients.
     pub(crate) async fn run(self, start: impl Fn(UdpClient)) {
+        reload::owned().await;
         loop {
             let read = poll_fn(|context| {
+                // The flows stay open for a moment, for the responses that are on their way.
+                if self.shared.flows.is_replaced() {
+                    return Poll::Pending;
+                }
                 self.shared.udp_batcher.poll_receive(
                     &self.listener.socket,
                     context,
@@ -108,7 +114,7 @@ impl UdpDispatcher {
             inbox,
             inboxes: Rc::clone(&self.inboxes),
             slot,
-            _guard: guard,
+            _guard: guard.not_awaited(),
             source,
             service: self.listener.service.clone(),
             port: self.listener.port,

@@ -15,7 +15,7 @@ use crate::call::peer::{self, AdmittedStream};
 use crate::call::{AttemptError, CallProtocol, EndpointAttempt};
 use crate::limits;
 use crate::observe::FlowInfo;
-use crate::shared::WorkerState;
+use crate::shared::{DrainPhase, WorkerState};
 
 /// Serves a peer's stream until it ends.
 pub(crate) async fn serve(
@@ -81,6 +81,6 @@ impl CallProtocol for InboundUdp<'_> {
 /// Resolves once the gateway has drained long enough that further datagrams should go to another
 /// gateway.
 async fn drained(shared: &WorkerState) {
-    shared.flows.drain_started().await;
+    shared.flows.reached(DrainPhase::Stopping).await;
     sleep(limits::UDP_DRAIN_TIME).await;
 }

@@ -4,6 +4,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::SocketAddr;
 use std::task::{Context, Waker};
 
+use rialto_gateway_tunnel::TunnelConnection;
 use rialto_gateway_tunnel::datagrams::DatagramSender;
 use rialto_gateway_tunnel::header::{RefusalCode, StreamMode};
 use rialto_gateway_tunnel::pool::OpenedStream;
@@ -121,12 +122,15 @@ impl PeerProtocol for OutboundUdp<'_> {
             let failure = AttemptFailure::Refused(RefusalCode::NotUnderstood);
             return Err(AttemptError::new(failure, "peer_too_old"));
         }
-        let mut stream = tokio::select! {
+        let (mut stream, connection) = tokio::select! {
             opened = open_peer_flow(attempt, &self.state) => opened?,
             () = self.client.closed() => return Ok(()),
         };
         self.state.counter = Some(attempt.flow.traffic_counter(&self.shared.telemetry.traffic));
-        let ended = relay(&mut self.client, &mut stream, &mut self.state, &filter, || true).await;
+        // Datagrams do not wait out an outage.
+        let is_current = || !connection.is_stalled();
+        let ended =
+            relay(&mut self.client, &mut stream, &mut self.state, &filter, is_current).await;
         stream.finish();
         super::finish_attempt(ended, &mut self.state)
     }
@@ -136,7 +140,7 @@ impl PeerProtocol for OutboundUdp<'_> {
 async fn open_peer_flow(
     attempt: &PeerAttempt<'_>,
     state: &UdpFlowState,
-) -> Result<UdpTunnelStream, AttemptError> {
+) -> Result<(UdpTunnelStream, TunnelConnection), AttemptError> {
     let opened = attempt.open(StreamMode::Udp, None).await?;
     let OpenedStream { send, mut recv, connection } = opened;
     recv.expect_datagrams();
@@ -145,5 +149,5 @@ async fn open_peer_flow(
         return Err(AttemptError::new(AttemptFailure::NotAccepted, "broken"));
     }
     attempt.wait_accepted(&mut recv, &connection, || true).await?;
-    Ok(UdpTunnelStream::new(sender, recv))
+    Ok((UdpTunnelStream::new(sender, recv), connection))
 }

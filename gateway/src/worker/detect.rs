@@ -12,7 +12,7 @@ use rialto_types::resource::service::AppProtocol;
 use tokio::time::{Instant, timeout};
 
 use crate::ingress::Downstream;
-use crate::shared::WorkerState;
+use crate::shared::{DrainPhase, WorkerState};
 use crate::tcp::detection::{Detection, NOT_HTTP, client_sends_http};
 use crate::{http, limits};
 
@@ -81,7 +81,7 @@ impl ProtocolDetector {
         let sniffing = timeout(limits::HTTP_CLIENT_IDLE, client_sends_http(&client.stream));
         let is_http = tokio::select! {
             is_http = sniffing => is_http,
-            () = shared.flows.drain_started() => return DetectedProtocol::Http,
+            () = shared.flows.reached(DrainPhase::Stopping) => return DetectedProtocol::Http,
         };
         match is_http {
             Ok(Some(true)) => {
@@ -136,7 +136,7 @@ async fn sniff_protocol(shared: &WorkerState, client: &Downstream) -> DetectedPr
     let mut first = [0; http::SNIFF_BYTES];
     let peeked = tokio::select! {
         peeked = timeout(limits::HTTP_CLIENT_IDLE, client.stream.peek(&mut first)) => peeked,
-        () = shared.flows.drain_started() => return DetectedProtocol::Http,
+        () = shared.flows.reached(DrainPhase::Stopping) => return DetectedProtocol::Http,
     };
     let Ok(Ok(count)) = peeked else { return DetectedProtocol::Http };
     let first = &first[..count];

@@ -1,6 +1,7 @@
-//! The worker's main loop: commands, periodic work and shutdown.
+//! The worker's main loop: commands and periodic work.
 
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -12,10 +13,10 @@ use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::id::ServiceName;
 use rialto_wire::identity::{self, ExpectedPeer};
 use tokio::sync::mpsc;
-use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 
 use super::{GATEWAY, Worker, WorkerCommand};
-use crate::metrics::{PeerLabel, PeerStats, Side};
+use crate::metrics::{PeerLabel, PeerStats};
 use crate::shared::Tables;
 use crate::{ingress, limits, traffic};
 
@@ -31,19 +32,31 @@ impl Worker {
         flows.spawn(async move { http.reap_idle().await });
         let now = Instant::now();
         let mut timers = PeriodicTimers { summary: now, listen: now, certificates: now };
-        let within = loop {
+        // Commands and timers continue during the drain, so policies and trust still apply.
+        let mut deadline: Option<Instant> = None;
+        let mut drained = pin!(self.drain());
+        let mut has_commands = true;
+        loop {
             tokio::select! {
                 biased;
-                command = commands.recv() => match command {
+                command = commands.recv(), if has_commands => match command {
                     Some(WorkerCommand::Request(serve)) => serve(&self),
-                    Some(WorkerCommand::Stop { within }) => break within,
-                    None => break Duration::ZERO,
+                    Some(WorkerCommand::Stop { within }) => {
+                        deadline = deadline.into_iter().chain([Instant::now() + within]).min();
+                    }
+                    None => {
+                        has_commands = false;
+                        deadline.get_or_insert_with(Instant::now);
+                    }
                 },
+                () = &mut drained, if deadline.is_some() => break,
+                () = sleep_until(deadline.unwrap_or(now)), if deadline.is_some() => break,
                 () = self.summary_due.notified() => self.publish_summary(),
                 _ = ticks.tick() => self.tick(&mut timers),
             }
-        };
-        self.stop(within).await;
+        }
+        drop(commands);
+        self.close().await;
     }
 
     pub(crate) fn apply_tables(&self, tables: Tables) {
@@ -104,14 +117,17 @@ impl Worker {
     }
 
     /// Opens and closes listeners, and updates the findings.
-    fn reconcile_listeners(&self) {
+    pub(super) fn reconcile_listeners(&self) {
         self.listeners.borrow_mut().reconcile(&self.shared, self.group.index);
         self.update_findings();
     }
 
     pub(crate) fn update_findings(&self) {
         self.has_stale_findings.set(false);
-        if self.is_first() {
+        if self.shared.flows.is_replaced() {
+            // The new process reports on this machine.
+            self.shared.metrics.set_findings(Vec::new());
+        } else if self.is_first() {
             let tables = self.shared.tables.current();
             let listeners = self.listeners.borrow();
             let mut findings = match self.frontend {
@@ -122,6 +138,7 @@ impl Worker {
             findings.extend(self.shared.loops.findings(&tables));
             let unreported = rate::services_without_usage(&tables.snapshot, &tables.local);
             findings.extend(missing_load_finding(unreported));
+            findings.extend(self.shared.pool.endpoint().paths.findings(&self.gateway));
             findings.extend(self.shared.tokens.keys.findings());
             findings.extend(self.shared.metrics.memory.finding());
             findings.extend(self.shared.metrics.shared_addresses.borrow().clone());
@@ -133,7 +150,7 @@ impl Worker {
         let now = std::time::Instant::now();
         self.shared.flows.reap_tasks();
         self.shared.health.handle_tick(now);
-        let connections = self.shared.pool.connections();
+        let connections = self.live_connections();
         // An edge says nothing about the health of its cluster.
         let to_gateways = connections.iter().filter(|report| report.peer.edge.is_none());
         for report in to_gateways.filter(|report| report.idle_time < limits::WORKER_TICK) {
@@ -161,6 +178,13 @@ impl Worker {
         }
     }
 
+    /// A connection that waits out an outage must not make its peer look connected.
+    fn live_connections(&self) -> Vec<ConnectionReport> {
+        let mut connections = self.shared.pool.connections();
+        connections.retain(|report| report.idle_time < limits::REPORTED_IDLE_MAX);
+        connections
+    }
+
     fn export_stats(&self, connections: &[ConnectionReport]) {
         let mut peers: BTreeMap<PeerLabel, PeerStats> = BTreeMap::new();
         for ConnectionReport { peer, stats, .. } in connections.iter().filter(|it| !it.borrowed) {
@@ -180,7 +204,7 @@ impl Worker {
     }
 
     pub(crate) fn report_traffic(&self) -> rialto_types::traffic::TrafficReport {
-        let connections = self.shared.pool.connections();
+        let connections = self.live_connections();
         let totals = &self.shared.metrics.traffic;
         let now = std::time::Instant::now();
         let mut report = self.shared.telemetry.traffic.take_report(&connections, totals, now);
@@ -194,7 +218,7 @@ impl Worker {
 
     fn publish_summary(&self) {
         // Peers do not call such a gateway, and could not read the names of its own services.
-        if self.frontend.is_some() {
+        if self.frontend.is_some() || self.shared.flows.is_replaced() {
             return;
         }
         let Tables { snapshot, local, .. } = self.shared.tables.with(Tables::clone);
@@ -225,31 +249,6 @@ impl Worker {
             let grace = self.identity.grace();
             not_after.is_ok_and(|end| end.plus(grace) < identity::now())
         });
-    }
-
-    /// Stops accepting, and lets open flows finish for at most `within`.
-    async fn stop(&self, within: Duration) {
-        let deadline = Instant::now() + within;
-        let shared = &self.shared;
-        shared.flows.start_drain();
-        self.listeners.borrow_mut().close_tcp();
-        shared.pool.announce_draining();
-        let left = || deadline.saturating_duration_since(Instant::now());
-        // UDP flows do not end by themselves.
-        let _ = timeout(left().min(limits::UDP_DRAIN_TIME), shared.flows.drained(Side::Near)).await;
-        self.listeners.borrow_mut().close_all();
-        // Outbound flows first, because they may still need to open streams.
-        let timed_out = timeout(left(), shared.flows.drained(Side::Near)).await.is_err()
-            || timeout(left(), shared.pool.drain()).await.is_err()
-            || timeout(left(), shared.flows.drained(Side::Far)).await.is_err();
-        if timed_out {
-            let [near, far] = Side::BOTH.map(|side| shared.flows.count(side));
-            tracing::warn!(near, far, "closing flows that are still open after `drainTimeMax`");
-        }
-        shared.flows.abort_tasks().await;
-        shared.telemetry.access_log.flush();
-        shared.telemetry.flush();
-        shared.pool.close("the gateway stopped").await;
     }
 }
 

@@ -2,13 +2,16 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use futures::future::OptionFuture;
 use rialto_wire::proxy::HttpProxy;
+use rialto_wire::reload;
 
 use super::quic::{BindError, DialError, TunnelTls};
 use super::{ConnectionLost, TransportKind, TunnelConnection, quic, tls};
 use crate::limits;
+use crate::paths::PeerPaths;
 
 /// The tunnel transports that a gateway enables.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -30,6 +33,10 @@ pub struct TunnelOptions {
     /// The proxy through which the TCP transport dials.
     pub proxy: Option<&'static HttpProxy>,
     pub quic: quic::QuicOptions,
+    /// Shared by all workers.
+    pub paths: PeerPaths,
+    /// Tells peers whether the gateway has restarted.
+    pub start_id: u64,
 }
 
 impl TunnelOptions {
@@ -38,6 +45,8 @@ impl TunnelOptions {
             transports: TransportMode::default(),
             is_outbound_only: false,
             proxy: None,
+            paths: PeerPaths::default(),
+            start_id: reload::generation().map_or_else(rand::random, |it| it.start_id),
             quic: quic::QuicOptions::new(listen),
         }
     }
@@ -55,6 +64,9 @@ pub struct TunnelEndpoint {
     tls: Option<tls::TlsEndpoint>,
     /// For relayed connections, which use TLS whichever transports are enabled.
     relayed: tls::TlsContext,
+    pub paths: PeerPaths,
+    pub(crate) start_id: u64,
+    pub outage_max: Duration,
     is_outbound_only: bool,
 }
 
@@ -84,7 +96,15 @@ impl TunnelEndpoint {
             TransportMode::Auto => (Some(by_quic()?), by_tls().inspect_err(warn).ok()),
         };
         let is_outbound_only = options.is_outbound_only;
-        let endpoint = Self { quic, tls, relayed: context(), is_outbound_only };
+        let endpoint = Self {
+            quic,
+            tls,
+            relayed: context(),
+            paths: options.paths.clone(),
+            start_id: options.start_id,
+            outage_max: options.quic.outage_max,
+            is_outbound_only,
+        };
         if is_outbound_only {
             endpoint.stop_listening();
         }
@@ -139,13 +159,24 @@ impl TunnelEndpoint {
         address: SocketAddr,
         server_name: &str,
     ) -> Result<TunnelConnection, DialError> {
+        self.dial_sized(transport, address, server_name, tls::SegmentSize::Full).await
+    }
+
+    /// QUIC ignores `segments`, because it finds its packet size itself.
+    pub(crate) async fn dial_sized(
+        &self,
+        transport: TransportKind,
+        address: SocketAddr,
+        server_name: &str,
+        segments: tls::SegmentSize,
+    ) -> Result<TunnelConnection, DialError> {
         let absent = || DialError::Start { address, reason: format!("{transport} is disabled") };
         match transport {
             TransportKind::Quic => {
                 self.quic.as_ref().ok_or_else(absent)?.dial(address, server_name).await
             }
             TransportKind::Tcp => {
-                self.tls.as_ref().ok_or_else(absent)?.dial(address, server_name).await
+                self.tls.as_ref().ok_or_else(absent)?.dial(address, server_name, segments).await
             }
         }
     }
@@ -167,7 +198,7 @@ impl TunnelEndpoint {
     }
 
     /// Like [`Self::stop_accepting`], and the kernel refuses TCP connections too.
-    fn stop_listening(&self) {
+    pub(crate) fn stop_listening(&self) {
         self.stop_accepting();
         self.tls.iter().for_each(tls::TlsEndpoint::shut_down_listener);
     }

@@ -36,6 +36,7 @@ pub mod limits;
 mod load;
 pub mod message;
 mod migration;
+pub mod paths;
 pub mod pool;
 pub mod quic;
 mod stream;
@@ -124,6 +125,10 @@ pub struct ConnectionStats {
     pub probe_timeout: Duration,
     pub packets_sent: u64,
     pub packets_lost: u64,
+    /// Including those that were lost.
+    pub bytes_sent: u64,
+    /// In both directions.
+    pub bytes_delivered: u64,
     /// Changes with each acknowledgement or pong, and with flow data, behind which those may wait.
     /// It ignores keep-alives and messages, which a peer also sends while nothing reaches it.
     pub replies: u64,
@@ -227,18 +232,37 @@ impl TunnelConnection {
         }
     }
 
-    /// Makes a peer that can be reached send a reply.
+    /// Makes a peer that can be reached send a reply. An unresponsive one is being probed anyway.
     pub fn ping(&self) {
-        dispatch!(&self.0, connection => connection.ping())
+        if !self.is_unresponsive() {
+            dispatch!(&self.0, connection => connection.ping());
+        }
     }
 
-    /// Time since anything was received, in steps of `TUNNEL_TICK`.
+    /// How long either direction has delivered nothing, in steps of `TUNNEL_TICK`.
     pub fn idle_time(&self) -> Duration {
         dispatch!(&self.0, connection => connection.idle_time())
     }
 
-    /// Whether only a long or congested path keeps the connection open. The peer may as well be
-    /// dead, so new flows avoid it.
+    /// How long it takes at least until the connection is unresponsive; `None` if it is.
+    pub fn time_until_unresponsive(&self) -> Option<Duration> {
+        let left = limits::PEER_SILENCE_MIN.saturating_sub(self.idle_time());
+        (!left.is_zero()).then(|| left.max(limits::TUNNEL_TICK))
+    }
+
+    /// Resolves when the connection is unresponsive for longer than its round trip explains.
+    pub async fn stalled(&self) {
+        while !self.is_stalled() {
+            sleep(self.time_until_unresponsive().unwrap_or(limits::TUNNEL_TICK)).await;
+        }
+    }
+
+    pub fn is_stalled(&self) -> bool {
+        self.is_unresponsive()
+            && self.idle_time() >= 2 * limits::PEER_SILENCE_PTOS * self.round_trip()
+    }
+
+    /// Whether new flows avoid the connection. Its open flows wait for the outage to end.
     pub fn is_unresponsive(&self) -> bool {
         self.idle_time() >= limits::PEER_SILENCE_MIN
     }

@@ -20,9 +20,22 @@ pub const TUNNEL_MTU_MAX: u16 = 1_472;
 /// The ticks at which a new QUIC connection measures the round trip of small packets, from which
 /// congestion control recognises a slow link. Early ones may queue behind other handshakes.
 pub(crate) const TUNNEL_RTT_PROBE_TICKS: [u64; 4] = [2, 5, 10, 20];
-/// QUIC's own idle timeout. Only a backstop for the liveness check, which accounts for time in
-/// which this process was suspended.
-pub(crate) const TUNNEL_IDLE_TIMEOUT_MS: u32 = 10_000;
+/// Default for `tunnel.outageMax`: longer than a failover of a VPN or a router usually takes.
+pub const OUTAGE_MAX_DEFAULT: Duration = Duration::from_secs(30);
+/// The timeouts of QUIC and the kernel, in multiples of `tunnel.outageMax`. They only back up the
+/// keep-alive, which accounts for time in which this process was suspended.
+pub(crate) const OUTAGE_BACKSTOP_FACTOR: u32 = 4;
+/// From this idle time on, flows with no other target wait for the peer. It is a little less than
+/// `PEER_SILENCE_MIN`, at which the peer's health would make them fail.
+pub(crate) const PEER_QUIET_TIME: Duration = Duration::from_millis(800);
+/// How long those without a fallback wait, so that an outage of a few seconds fails no new call.
+pub(crate) const OUTAGE_WAIT_MAX: Duration = Duration::from_secs(4);
+/// The time in which the peer's health follows its recovery.
+pub(crate) const RECOVERY_WAIT: Duration = Duration::from_millis(300);
+/// Sockets on the tunnel's port: those of 85 processes with 12 workers each.
+pub(crate) const TUNNEL_SOCKETS_MAX: usize = 1_024;
+/// Over TCP, `Hello` is padded to fill a packet, so that a handshake shows whether those pass.
+pub(crate) const TCP_HELLO_BYTES: usize = 1_600;
 /// RFC 9002 6.2.2 recommends 333 ms for an unknown path. Rialto's paths are shorter, and a lost
 /// first packet is retransmitted after three times this value. That must be well within
 /// `TRANSPORT_HEAD_START`, or one lost packet would make UDP look blocked.
@@ -126,10 +139,11 @@ pub(crate) const BLOCKED_HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(1);
 /// Connections that a worker dials to each peer gateway.
 pub(crate) const PEER_CONNECTIONS: usize = 2;
 /// Connections that all workers together dial to one peer, although each dials at least one. A peer
-/// with one worker accepts 32, and after a certificate renewal, connections with long flows stay
-/// open next to the new ones.
+/// with one worker accepts 32.
 pub(crate) const PEER_CONNECTIONS_TOTAL: usize = 8;
 pub(crate) const PEER_CONNECTIONS_MAX: usize = 32;
+/// The same including those that only finish their flows, after outages and reloads.
+pub(crate) const PEER_CONNECTIONS_WITH_OLD_MAX: usize = 1_024;
 /// Messages that wait for one connection's control stream.
 pub(crate) const PEER_OUTBOX_MAX: usize = 16;
 /// Bytes of one message between gateways: a summary of 10,000 services of 100 bytes.
@@ -168,9 +182,6 @@ pub(crate) const TLS_V1_CONNECTION_RENEWAL_BYTES: usize = 4 * 1024 * 1024;
 pub(crate) const TLS_PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// The retransmission timeout of a path through a proxy or relay, in round trips of those pings.
 pub(crate) const TLS_INDIRECT_RTO_ROUND_TRIPS: u32 = 2;
-/// The least such timeout through a relay. A relayed connection is one stream, which falls silent
-/// while a lost packet is repeated. A dead leg has its own liveness check, and resets that stream.
-pub(crate) const TLS_RELAYED_RTO_MIN: Duration = Duration::from_secs(5);
 /// Unread chunks of a stream are merged up to this size, so tiny ones do not waste memory.
 pub(crate) const TLS_MERGED_BYTES_MAX: usize = 4 * 1024;
 /// Bytes of one stream that wait to be sent: a few reads of its source.

@@ -1,7 +1,7 @@
 //! Tracks the load on a tunnel connection.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use rialto_gateway_io::notify::wait_until;
 
@@ -17,6 +17,10 @@ pub struct ConnectionLoad {
     /// State for migrating this connection's flows to other connections.
     pub(crate) migrations: Migrations,
     retired: AtomicBool,
+    is_peer_replaced: AtomicBool,
+    is_peer_standby: AtomicBool,
+    /// For a relayed connection, the one to its relay.
+    pub(crate) outer: OnceLock<Arc<Self>>,
     changed: tokio::sync::Notify,
 }
 
@@ -50,6 +54,27 @@ impl ConnectionLoad {
     #[inline]
     pub fn is_retired(&self) -> bool {
         self.retired.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn mark_peer_replaced(&self) {
+        self.is_peer_replaced.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether a reload has replaced the process at the other end.
+    pub(crate) fn is_peer_replaced(&self) -> bool {
+        self.is_peer_replaced.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_peer_standby(&self, is_standby: bool) {
+        self.is_peer_standby.store(is_standby, Ordering::Relaxed);
+    }
+
+    /// Whether it leads to or through a process that does not serve as its gateway, so that new
+    /// flows take any other connection.
+    pub fn is_last_resort(&self) -> bool {
+        self.is_peer_replaced()
+            || self.is_peer_standby.load(Ordering::Relaxed)
+            || self.outer.get().is_some_and(|outer| outer.is_last_resort())
     }
 
     /// Resolves when `retire` was called.

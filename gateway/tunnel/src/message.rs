@@ -25,20 +25,38 @@ pub enum PeerMessage {
         /// `None` if the sender does not support flow migration.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         place: Option<ConnectionOwner>,
+        /// Changes when the gateway restarts, but not in a reload. Since format 9.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        start: Option<u64>,
     },
     /// Healthy endpoint counts for each service port in the sender's cluster. Always the full list,
     /// so a lost connection cannot leave partial state.
-    Summary { services: Arc<[HealthSummary]> },
+    Summary {
+        services: Arc<[HealthSummary]>,
+    },
     /// Stands for the previous `Summary` on this connection, since format 8. Only the writer and
     /// the reader of the stream see it.
     SameSummary,
     /// The full list of ports that must not be tried. Other unhealthy endpoints may be tried as a
     /// last resort.
-    Dead { ports: Vec<DeadPort> },
+    Dead {
+        ports: Vec<DeadPort>,
+    },
     /// Open no new streams on this connection. Open streams continue.
     Retiring,
     /// Open no new streams to this gateway on any connection.
     Draining,
+    /// This gateway will drain soon. Call it only if nothing else can serve. Since format 9.
+    Stopping,
+    /// This process may still fail its reload, so prefer any other connection until `Serving`.
+    /// Both since format 9.
+    Standby,
+    Serving,
+    /// A reload has replaced this process. Dial again for new streams, but keep this connection
+    /// open for those of the sender. Since format 9.
+    Replaced,
+    /// The sender is losing many of its packets on this connection. Since format 9.
+    Starved,
     /// An unknown message from a newer peer.
     #[serde(other)]
     Unknown,
@@ -71,6 +89,17 @@ pub async fn write(stream: &mut SendStream, message: &PeerMessage) -> Result<(),
     stream.write_chunk(encode(message)?).await.map_err(Error::Stream)
 }
 
+/// Appends spaces, which every reader of JSON skips, up to a length of `bytes_min`.
+pub(crate) async fn write_padded(
+    stream: &mut SendStream,
+    message: &PeerMessage,
+    bytes_min: usize,
+) -> Result<(), Error> {
+    let mut json = serde_json::to_vec(message).map_err(Error::Json)?;
+    json.resize(json.len().max(bytes_min), b' ');
+    stream.write_chunk(frame(&json)?).await.map_err(Error::Stream)
+}
+
 /// Writes the messages that follow `Hello`. A summary is due every second, lists every exported
 /// port and rarely changes, so an unchanged one is abbreviated.
 #[derive(Debug)]
@@ -98,14 +127,17 @@ impl ControlWriter {
 }
 
 fn encode(message: &PeerMessage) -> Result<Bytes, Error> {
-    let json = serde_json::to_vec(message).map_err(Error::Json)?;
+    frame(&serde_json::to_vec(message).map_err(Error::Json)?)
+}
+
+fn frame(json: &[u8]) -> Result<Bytes, Error> {
     let length = u32::try_from(json.len())
         .ok()
         .filter(|_| json.len() <= limits::PEER_MESSAGE_BYTES_MAX)
         .ok_or(Error::TooLong(json.len()))?;
     let mut bytes = BytesMut::with_capacity(4 + json.len());
     bytes.put_u32(length);
-    bytes.put_slice(&json);
+    bytes.put_slice(json);
     Ok(bytes.freeze())
 }
 

@@ -28,6 +28,7 @@ use rialto_types::id::{ClusterName, InstanceId};
 use rialto_types::report::{DeadPort, HealthSummary};
 use rialto_types::resource::cluster::GatewayAddress;
 use rialto_types::traffic::{TransportChoice, transport_text};
+use rialto_wire::reload::{self, Phase};
 use rustls::pki_types::CertificateDer;
 use tokio::sync::futures::Notified;
 use tokio::sync::{Notify, Semaphore, mpsc, watch};
@@ -45,12 +46,15 @@ use crate::limits;
 
 mod connection;
 mod event;
+mod outage;
 mod peer;
 mod preference;
 mod rebalance;
 mod relay;
 mod sharing;
+mod shutdown;
 mod slot;
+mod transport_checks;
 
 use peer::{ConnectionOrigin, PeerConnection, PeerState};
 use relay::RelaySchedule;
@@ -109,6 +113,8 @@ struct TunnelPoolInner {
     summary: RefCell<Arc<[HealthSummary]>>,
     dead_ports: RefCell<Vec<DeadPort>>,
     draining: Cell<bool>,
+    /// The last message about a stop or a reload, which each new connection is sent too.
+    notice: RefCell<Option<PeerMessage>>,
     /// Set once this worker opens no more streams.
     is_closing: Cell<bool>,
     /// Set if any peer may be suspect. While it is clear, flows skip the check.
@@ -175,6 +181,9 @@ impl TunnelPool {
                 summary: RefCell::default(),
                 dead_ports: RefCell::default(),
                 draining: Cell::new(false),
+                notice: RefCell::new(
+                    (reload::phase() == Phase::Starting).then_some(PeerMessage::Standby),
+                ),
                 is_closing: Cell::new(false),
                 has_suspects: Cell::new(false),
                 changed: Notify::new(),
@@ -193,9 +202,7 @@ impl TunnelPool {
         pool.spawn(pool.clone().run_upkeep());
         pool.spawn(pool.clone().run_idle_checks());
         pool.spawn(pool.clone().run_migrations(requests));
-        if TRANSPORTS.into_iter().all(|transport| pool.endpoint().supports(transport)) {
-            pool.spawn(pool.clone().run_transport_checks());
-        }
+        pool.spawn(pool.clone().run_transport_checks());
         pool
     }
 
@@ -237,6 +244,9 @@ impl TunnelPool {
 
     /// Dials new peers, and retires the dialled connections of peers that were removed or moved.
     pub fn set_peers(&self, wanted: &BTreeMap<PeerId, GatewayAddress>) {
+        if self.inner.is_closing.get() {
+            return;
+        }
         let mut peers = self.inner.peers.borrow_mut();
         for (id, peer) in peers.iter_mut() {
             if peer.address.is_some() && peer.address.as_ref() != wanted.get(id) {
@@ -270,7 +280,7 @@ impl TunnelPool {
     }
 
     /// Peers whose connections are all unresponsive or without a reply since a timeout, and
-    /// those that were lost and are being redialled.
+    /// those that are stopping, or were lost and are being redialled.
     pub fn suspects(&self) -> Vec<PeerId> {
         if !self.inner.has_suspects.get() {
             return Vec::new();
@@ -280,7 +290,7 @@ impl TunnelPool {
         let is_suspect = |peer: &PeerState| {
             let mut usable = peer.connections.iter().filter(|entry| entry.is_usable()).peekable();
             match usable.peek() {
-                Some(_) => usable.all(PeerConnection::is_suspect),
+                Some(_) => peer.is_stopping || usable.all(PeerConnection::is_suspect),
                 None => peer.was_connected && peer.wait_deadline(now).is_some(),
             }
         };
@@ -333,6 +343,20 @@ impl TunnelPool {
         self.inner.peers.borrow().get(peer).and_then(PeerState::best_connection).is_some()
     }
 
+    /// Whether the peer responds on a connection that was made since `stalled` went silent. The
+    /// older ones prove nothing: after an outage, they recover one by one.
+    pub fn has_replacement(&self, peer: &PeerId, stalled: &TunnelConnection) -> bool {
+        let peers = self.inner.peers.borrow();
+        let mut entries = peers.get(peer).into_iter().flat_map(|peer| &peer.connections);
+        entries.any(|it| it.is_current() && it.added_at.elapsed() < stalled.idle_time())
+    }
+
+    /// Whether flows would wait for a peer that is being dialled.
+    pub fn is_dialling(&self) -> bool {
+        let now = Instant::now();
+        self.inner.peers.borrow().values().any(|peer| peer.wait_deadline(now).is_some())
+    }
+
     /// Whether the peer has no connection, and is not just replacing its last one.
     pub fn is_lost(&self, peer: &PeerId) -> bool {
         let deadline = self.inner.peers.borrow().get(peer).and_then(|it| it.replacement_deadline);
@@ -344,7 +368,8 @@ impl TunnelPool {
         let now = Instant::now();
         let peers = self.inner.peers.borrow();
         let is_unreachable = |peer: &PeerState| {
-            peer.best_connection().is_none() && peer.wait_deadline(now).is_none()
+            (peer.is_silent || peer.best_connection().is_none())
+                && peer.wait_deadline(now).is_none()
         };
         let listed = peers.iter().filter(|(_, peer)| peer.address.is_some());
         listed.filter(|(_, peer)| is_unreachable(peer)).map(|(id, _)| id.clone()).collect()
@@ -488,39 +513,6 @@ impl TunnelPool {
             let named = steps.iter_mut().filter(|step| step.text.starts_with(&prefix));
             named.for_each(|step| step.text.push_str(&format!(", by {transport}")));
         }
-    }
-
-    /// Tells every peer, now and on each new connection, to open no more streams to this gateway.
-    pub fn announce_draining(&self) {
-        self.inner.draining.set(true);
-        for entry in self.inner.peers.borrow().values().flat_map(|peer| &peer.connections) {
-            entry.send(PeerMessage::Draining);
-        }
-    }
-
-    /// Stops accepting connections and opening streams, and waits until every flow has ended.
-    pub async fn drain(&self) {
-        self.announce_draining();
-        self.inner.endpoint.stop_accepting();
-        self.end_sharing().await;
-        let connections: Vec<TunnelConnection> = {
-            let mut peers = self.inner.peers.borrow_mut();
-            for peer in peers.values_mut() {
-                peer.slots.drain(..).for_each(|slot| slot.task.abort());
-            }
-            let entries = peers.values().flat_map(|peer| &peer.connections);
-            entries.map(|entry| entry.connection.clone()).collect()
-        };
-        connections.iter().for_each(|connection| connection.load().retire());
-        futures::future::join_all(connections.iter().map(TunnelConnection::drained)).await;
-    }
-
-    /// Closes all connections immediately. Call `drain` with a timeout first.
-    pub async fn close(&self, reason: &str) {
-        let mut tasks = self.inner.tasks.take();
-        tasks.shutdown().await;
-        self.inner.peers.borrow_mut().clear();
-        self.inner.endpoint.close(reason).await;
     }
 
     fn summary_message(&self) -> PeerMessage {

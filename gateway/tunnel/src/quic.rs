@@ -31,6 +31,7 @@ mod readiness;
 mod reorder;
 mod secret;
 mod socket;
+mod socket_group;
 mod state;
 mod steer;
 mod stray;
@@ -45,7 +46,7 @@ pub use endpoint::{BindError, DialError, QuicIncoming, TunnelTls};
 pub use options::QuicOptions;
 pub use ports::QuicEndpoint;
 pub use secret::ResetSecret;
-pub use steer::{WorkerSocket, bind_worker_sockets};
+pub use socket_group::{SocketGroup, WorkerSocket, bind_worker_sockets};
 pub use stray::StrayDatagrams;
 pub(crate) use stream::{QuicRecvStream, QuicSendStream};
 
@@ -159,7 +160,10 @@ impl QuicConnection {
             probe_timeout: probe_timeout(stats.path.rtt),
             packets_sent: stats.path.sent_packets,
             packets_lost: stats.path.lost_packets,
-            replies: congestion::acked_packets(&state.connection) + state.stream_replies,
+            bytes_sent: stats.udp_tx.bytes,
+            bytes_delivered: (stats.udp_tx.bytes + stats.udp_rx.bytes)
+                .saturating_sub(stats.path.lost_bytes),
+            replies: state.replies(),
             mtu: stats.path.current_mtu,
         }
     }
@@ -190,15 +194,13 @@ fn probe_timeout(round_trip: Duration) -> Duration {
     2 * round_trip + ACK_DELAY_MAX
 }
 
-fn to_connection_lost(error: &ConnectionError) -> ConnectionLost {
+fn to_connection_lost(error: &ConnectionError, idle_time: Duration) -> ConnectionLost {
     match error {
         ConnectionError::LocallyClosed => ConnectionLost::ClosedLocally,
         ConnectionError::ApplicationClosed(close) => {
             ConnectionLost::ClosedByPeer(String::from_utf8_lossy(&close.reason).into_owned())
         }
-        ConnectionError::TimedOut => ConnectionLost::IdleTimeout(Duration::from_millis(
-            limits::TUNNEL_IDLE_TIMEOUT_MS.into(),
-        )),
+        ConnectionError::TimedOut => ConnectionLost::IdleTimeout(idle_time),
         ConnectionError::VersionMismatch
         | ConnectionError::TransportError(_)
         | ConnectionError::ConnectionClosed(_)

@@ -12,7 +12,7 @@ use tokio::sync::oneshot::error::TryRecvError;
 use super::bulk::BulkDetector;
 use super::load::{ConnectionLoad, HalfGuard};
 use super::migration::MigrationSlot;
-use super::{ByTransport, ResetCode, StreamError, quic, tls};
+use super::{ByTransport, ResetCode, StreamError, TunnelConnection, quic, tls};
 use crate::limits;
 
 /// Chunks taken from a stream in one call; one `writev` carries as many.
@@ -60,7 +60,18 @@ impl SendStream {
     }
 
     pub fn round_trip(&self) -> Duration {
-        dispatch!(&self.inner, stream => stream.round_trip())
+        dispatch!(&self.inner, stream => stream.connection().round_trip())
+    }
+
+    pub fn connection(&self) -> TunnelConnection {
+        TunnelConnection(match &self.inner {
+            ByTransport::Quic(stream) => ByTransport::Quic(Arc::clone(stream.connection())),
+            ByTransport::Tls(stream) => ByTransport::Tls(Arc::clone(stream.connection())),
+        })
+    }
+
+    pub(crate) fn load(&self) -> &Arc<ConnectionLoad> {
+        self.half.load()
     }
 
     /// Writes as much as flow control allows, without copying. `chunks` must not be empty.

@@ -338,14 +338,18 @@ async fn an_unresponsive_peer_is_disconnected_after_the_idle_timeout() {
     on_each_transport(async |transport| {
         let authority = Authority::new();
         let inbound = endpoint(transport, &authority.tls("west.rialto"));
-        let outbound = endpoint(transport, &authority.tls("east.rialto"));
+        let mut options = TunnelOptions::new(([127, 0, 0, 1], 0).into());
+        options.transports = transport.into();
+        options.quic.outage_max = 2 * limits::PEER_SILENCE_MIN;
+        let outbound =
+            TunnelEndpoint::bind(&options, &authority.tls("east.rialto")).expect("binds");
         let (dialled, _accepted) = connect(&outbound, &inbound).await;
         let (send, recv) = dialled.open().await.expect("opens");
         inbound.freeze();
         // The gateway's idle timeout fires before QUIC's own timer.
         let lost = dialled.closed().await;
         let ConnectionLost::IdleTimeout(idle_time) = lost else { panic!("{lost:?}") };
-        assert!(idle_time >= limits::PEER_SILENCE_MIN, "{idle_time:?}");
+        assert!(idle_time >= options.quic.outage_max, "{idle_time:?}");
         assert_eq!(dialled.open().await.expect_err("it is closed"), lost);
         drop((send, recv));
     })

@@ -33,7 +33,7 @@ mod socket;
 mod stream;
 
 pub(crate) use endpoint::TlsContext;
-pub use endpoint::{TlsEndpoint, TlsIncoming, is_port_free};
+pub use endpoint::{SegmentSize, TlsEndpoint, TlsIncoming, is_port_free};
 pub(crate) use frame::fuzz_decode;
 pub(crate) use socket::{RelayedStream, TlsSocket};
 pub(crate) use stream::{TlsRecvStream, TlsSendStream};
@@ -86,11 +86,13 @@ impl TlsConnection {
             #[cfg(any(test, feature = "testing"))]
             frozen: Arc::clone(&context.frozen),
         });
-        let (peer, congested_paths) = (remote_address.ip(), Arc::clone(&context.congested_paths));
-        let driver = TlsDriver::new(socket, session, Arc::clone(&shared), peer, congested_paths);
+        let load = Arc::<ConnectionLoad>::default();
+        if let TlsSocket::Relayed(stream) = &socket {
+            load.outer.get_or_init(|| Arc::clone(stream.send.load()));
+        }
+        let driver = TlsDriver::new(socket, session, Arc::clone(&shared), context.outage_max);
         context.drivers.spawn(driver.run());
         let id = ConnectionId::next();
-        let load = Arc::default();
         Arc::new(Self { id, peer_certificates: certificates, remote_address, load, shared })
     }
 
@@ -163,6 +165,8 @@ impl TlsConnection {
             probe_timeout: stats.rto,
             packets_sent: stats.segments_sent,
             packets_lost: stats.segments_retransmitted,
+            bytes_sent: stats.bytes_acked + stats.segments_retransmitted * u64::from(stats.mtu),
+            bytes_delivered: stats.bytes_acked + stats.bytes_received,
             replies: self.mux().replies(),
             mtu: stats.mtu,
         }

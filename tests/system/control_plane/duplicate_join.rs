@@ -138,7 +138,7 @@ async fn a_gateway_is_reported_missing_after_a_crash_but_not_after_shutdown() {
     let _ = subscribe("dies", &second).await;
     let both: Vec<String> = vec!["dies".into(), "ends".into()];
     assert_eq!((liveness(&first), liveness(&second)), (both.clone(), both));
-    ends.leave(LeaveRequest {}).await.expect("it may leave");
+    ends.leave(LeaveRequest::default()).await.expect("it may leave");
     let left: Vec<String> = vec!["dies".into()];
     assert_eq!((liveness(&first), liveness(&second)), (left.clone(), left));
 

@@ -24,7 +24,10 @@ use crate::provider::address::{self, Loopback};
 use crate::provider::{Registry, RegistryEndpoint, RegistryError, RegistryPort, RegistryService};
 
 /// The label by which the chart marks the Service of one gateway; its value is the gateway's id.
-pub(super) const GATEWAY_LABEL: &str = "rialto.dev/gateway";
+const GATEWAY_LABEL: &str = "rialto.dev/gateway";
+
+/// The host names of load balancers, each with the port of a gateway behind it.
+pub(super) type WantedHosts = BTreeMap<Box<str>, u16>;
 
 /// Resolved addresses by host name.
 pub(super) type ResolvedHosts = HashMap<Box<str>, IpAddr>;
@@ -426,14 +429,14 @@ fn gateway_address(
 pub(super) fn gateway_hostnames(
     namespace: &str,
     services: &HashMap<ObjectKey, Service>,
-) -> BTreeSet<Box<str>> {
+) -> WantedHosts {
     let own = services.values().filter(|object| {
         let metadata = &object.metadata;
         *metadata.namespace == *namespace && metadata.labels.contains_key(GATEWAY_LABEL)
     });
-    let named = own.filter_map(|object| match external_address(object)?.0 {
-        Host::Address(_) => None,
-        Host::Name(name) => Some(name.into()),
+    let named = own.filter_map(|object| match external_address(object)? {
+        (Host::Address(_), _) => None,
+        (Host::Name(name), port) => Some((name.into(), port)),
     });
     named.collect()
 }

@@ -9,7 +9,7 @@ use std::net::IpAddr;
 use rialto_types::id::InstanceId;
 use rialto_wire::grpc::Routing;
 
-use super::registry::{self, GATEWAY_LABEL, RegistryInputs};
+use super::registry::{self, RegistryInputs};
 use crate::kubernetes::object::{ObjectKey, Pod, SliceEndpoint};
 
 pub(super) fn for_terminating_gateways(
@@ -17,18 +17,20 @@ pub(super) fn for_terminating_gateways(
     pods: &HashMap<ObjectKey, Pod>,
 ) -> BTreeMap<InstanceId, Routing> {
     let namespace = &*sources.context.namespace;
-    let own = sources.services.values().filter(|it| *it.metadata.namespace == *namespace);
-    let names = own.filter_map(|service| service.metadata.labels.get(GATEWAY_LABEL));
-    let mut gateways = names.filter_map(|name| pods.get(&(namespace.into(), name.as_str().into())));
-    let has_successor =
-        gateways.any(|pod| pod.status.conditions.is_ready && !pod.metadata.is_terminating);
-    // Do not find them through their Services: a scaled-down gateway has already lost its Service.
-    let stopping = pods.values().filter(|pod| pod.metadata.is_terminating);
-    let stopping = stopping.filter(|pod| *pod.metadata.namespace == *namespace);
+    let own = || pods.values().filter(|pod| *pod.metadata.namespace == *namespace);
+    // Outbound-only and scaled-down gateways have no Service by which to find them.
+    let has_successor = |stopping: &Pod| {
+        own().any(|pod| {
+            pod.spec.service_account_name == stopping.spec.service_account_name
+                && pod.status.conditions.is_ready
+                && !pod.metadata.is_terminating
+        })
+    };
+    let stopping = own().filter(|pod| pod.metadata.is_terminating);
     let routing = stopping.filter_map(|pod| {
         let routing = match () {
             () if !is_routed(sources, pod) => Routing::Moved,
-            () if has_successor => Routing::Moving,
+            () if has_successor(pod) => Routing::Moving,
             () => Routing::Alone,
         };
         Some((pod.metadata.name.parse().ok()?, routing))

@@ -179,7 +179,7 @@ impl ObjectCache {
     }
 
     /// Returns the gateway host names if they may have changed since the last call.
-    pub(super) fn take_changed_hosts(&mut self, namespace: &str) -> Option<BTreeSet<Box<str>>> {
+    pub(super) fn take_changed_hosts(&mut self, namespace: &str) -> Option<registry::WantedHosts> {
         let services = self.services.as_ref()?;
         let is_due = std::mem::take(&mut self.unpublished.hosts);
         is_due.then(|| registry::gateway_hostnames(namespace, services))

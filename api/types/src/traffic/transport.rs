@@ -40,6 +40,8 @@ pub enum TransportReason {
     ShortPath,
     /// QUIC got no response, but TCP did.
     UdpBlocked,
+    /// QUIC lost so many packets that it delivered little.
+    UdpThrottled,
     /// TCP got no response: an older gateway, or a firewall.
     TcpBlocked,
     /// There is no direct connection, so TLS runs through a gateway of a third cluster.
@@ -67,6 +69,7 @@ impl TransportReason {
             Self::LossyPath => "lossy path",
             Self::ShortPath => "short path",
             Self::UdpBlocked => "udp blocked",
+            Self::UdpThrottled => "udp throttled",
             Self::TcpBlocked => "tcp blocked",
             Self::Relayed => "relayed",
             Self::Other => "other",

@@ -26,8 +26,12 @@ impl Error {
     }
 }
 
-/// Replaces `path` by a file with `bytes` that only its owner can read.
+/// Replaces `path` by a file with `bytes` that only its owner can read. Does nothing in a process
+/// that a reload has replaced, because the data directory belongs to the new one.
 pub fn write_private(path: &Path, bytes: &[u8]) -> Result<(), Error> {
+    if crate::reload::phase().is_replaced() {
+        return Ok(());
+    }
     let failed = |source| Error::Write { path: path.to_owned(), source };
     let mut name = path.file_name().unwrap_or_default().to_owned();
     name.push(".new");

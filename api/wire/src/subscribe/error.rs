@@ -8,6 +8,8 @@ use crate::limits;
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum SubscriptionError {
+    #[error("a reload has replaced this process")]
+    Replaced,
     #[error("{0}")]
     Failed(Box<Problem>),
     #[error("{}", .0.message_with_hint())]

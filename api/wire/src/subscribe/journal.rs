@@ -26,6 +26,8 @@ pub(super) struct Journal {
     path: PathBuf,
     /// `None` before the first write, and after one that failed.
     open: Option<JournalFile>,
+    /// Whether a delta was left out since the last write.
+    pub(super) has_skipped: bool,
 }
 
 #[derive(Debug)]
@@ -46,7 +48,13 @@ pub(super) struct JournalContents {
 impl Journal {
     pub(super) fn new(dir: &Path, name: &str) -> Self {
         let path = dir.join(format!("{name}.more"));
-        Self { disk: DiskCache::new(dir, name), path, open: None }
+        Self { disk: DiskCache::new(dir, name), path, open: None, has_skipped: false }
+    }
+
+    /// Leaves a delta out, so the next write starts over.
+    pub(super) fn skip(&mut self) {
+        self.open = None;
+        self.has_skipped = true;
     }
 
     /// Returns the usable generations, newest first.
@@ -64,6 +72,7 @@ impl Journal {
         delta: &[u8],
         base: impl FnOnce() -> Vec<u8>,
     ) -> Result<(), Error> {
+        self.has_skipped = false;
         let open = self.open.take().filter(|open| open.bytes + delta.len() <= open.bytes_max);
         let Some(mut open) = open else {
             let base = base();

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::limits;
+use crate::reload;
 use futures::future::BoxFuture;
 use prost::Message;
 use rialto_types::error::{Code, Problem};
@@ -78,6 +79,9 @@ pub fn watch_snapshot(
             };
             let Err(ended) = session.run(config.bridges.channel(), &mut assembly).await;
             assembly.discard_pending();
+            if matches!(ended, SubscriptionError::Replaced) {
+                continue;
+            }
             let SubscriptionStatus { revision, last_seen, .. } = *state.borrow();
             match revision {
                 Some(_) => {
@@ -162,14 +166,19 @@ impl SnapshotSession<'_> {
         channel: Channel,
         assembly: &mut Assembler,
     ) -> Result<Infallible, SubscriptionError> {
-        let (sender, mut incoming) = open_stream(channel, assembly).await?;
+        let generation = self.bridges.replaced_generation();
+        let (sender, mut incoming) = open_stream(channel, assembly, generation).await?;
         self.agent.control_plane_failure.send_replace(None);
         let mut beat = HeartbeatTimer::default();
         let mut takes_traffic = false;
         let mut bridge_reads = Format::FIRST;
         loop {
+            if bridge_reads >= Format::NINTH && generation != self.bridges.replaced_generation() {
+                return Err(SubscriptionError::Replaced);
+            }
             let message = tokio::select! {
                 message = incoming.message() => message,
+                () = reload::replaced(), if !reload::phase().is_replaced() => continue,
                 report = self.receiver.next_traffic(), if takes_traffic => {
                     let report = report.for_reader(bridge_reads).to_json().into();
                     send(&sender, ToBridge::Traffic(report)).await?;
@@ -274,6 +283,9 @@ impl SnapshotSession<'_> {
     }
 
     async fn persist(&self, delta: Vec<u8>, assembly: &Assembler) {
+        if !reload::phase().is_owner() {
+            return lock(self.journal).skip();
+        }
         let journal = self.journal.clone();
         let encoded = assembly.encoded();
         let store = move || lock(&journal).store(&delta, || Delta::from(encoded).encode_to_vec());
@@ -286,8 +298,9 @@ impl SnapshotSession<'_> {
         self.bridges.set_addresses(&heartbeat.bridges);
         self.bridges.identity().set_expected_trust(&heartbeat.trust);
         let is_served = self.state.borrow().revision == Some(assembly.revision());
-        if is_served && self.bridges.identity().disk_errors().has(SNAPSHOT) {
-            // After a failure the journal rewrites the base and ignores the delta.
+        let has_failed = self.bridges.identity().disk_errors().has(SNAPSHOT);
+        if is_served && (has_failed || lock(self.journal).has_skipped) {
+            // After a gap the journal rewrites the base and ignores the delta.
             self.persist(Vec::new(), assembly).await;
         }
     }
@@ -329,6 +342,7 @@ type SnapshotStream = (mpsc::Sender<SubscriberMessage>, Streaming<BridgeMessage>
 async fn open_stream(
     channel: Channel,
     assembly: &Assembler,
+    replaced_generation: u32,
 ) -> Result<SnapshotStream, SubscriptionError> {
     let (sender, outgoing) = mpsc::channel(limits::SUBSCRIBER_QUEUE);
     let addresses = assembly.snapshot().assigned_addresses();
@@ -338,6 +352,7 @@ async fn open_stream(
         have: assembly.entry_hashes(),
         version: env!("CARGO_PKG_VERSION").into(),
         format: Format::CURRENT.into(),
+        replaced_generation,
     };
     send(&sender, ToBridge::Hello(hello)).await?;
     let mut client = ControlClient::new(channel)

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::limits;
+use crate::reload;
 use prost::Message;
 use rialto_types::edge::EdgeTable;
 use rialto_types::error::Chain;
@@ -132,7 +133,10 @@ async fn subscribe(
             edge_table: None,
             has_table: false,
         };
-        let Err(ended) = session.run(config.channel.clone(), &mut current).await;
+        let Err(ended) = tokio::select! {
+            ended = session.run(config.channel.clone(), &mut current) => ended,
+            () = reload::replaced(), if !reload::phase().is_replaced() => continue,
+        };
         connected.send_replace(false);
         let wait = backoff.next(rand::random());
         if config.link.set_down() || config.link.is_lost() {
@@ -191,6 +195,7 @@ async fn persist<T: Send + Sync + 'static>(
     errors: &identity::DiskErrors,
 ) {
     while tables.changed().await.is_ok() {
+        reload::owned().await;
         let Some(table) = tables.borrow_and_update().clone() else { continue };
         let disk = disk.clone();
         let store = move || disk.store(&encode(&table));
@@ -222,6 +227,7 @@ impl TableSession<'_> {
             position: Some(TablePosition { epoch, revision }),
             advertise: address_text(self.config.advertise),
             takes_changes: true,
+            is_replaced: reload::phase().is_replaced(),
             format: Format::CURRENT.into(),
             advertise_tcp: address_text(self.config.advertise_tcp),
         }

@@ -1,6 +1,7 @@
 //! The gRPC client side: lazy channels over mutual TLS or Unix sockets.
 
 use std::io;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -14,7 +15,7 @@ use rialto_types::error::Chain;
 use rialto_types::id::Role;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
-use tokio::net::{TcpStream, UnixStream};
+use tokio::net::{TcpSocket, TcpStream, UnixStream};
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
@@ -174,12 +175,33 @@ impl Dialer {
     }
 }
 
+/// Connects with small segments in both directions, which pass a path that drops large packets
+/// without an ICMP error.
+pub async fn connect_with_small_segments(address: SocketAddr) -> io::Result<TcpStream> {
+    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+    if let Err(error) = socket2::SockRef::from(&socket).set_tcp_mss(limits::SMALL_SEGMENT_BYTES) {
+        tracing::debug!(%error, "socket option not set");
+    }
+    socket.connect(address).await
+}
+
+async fn connect_to_any(host: &str) -> io::Result<TcpStream> {
+    let mut result = Err(io::ErrorKind::AddrNotAvailable.into());
+    for address in tokio::net::lookup_host(host).await? {
+        result = connect_with_small_segments(address).await;
+        if result.is_ok() {
+            break;
+        }
+    }
+    result
+}
+
 /// The first of a few attempts that succeeds. The next one starts when one fails or is slow.
 async fn connect_tcp(address: &str) -> io::Result<TcpStream> {
     let mut attempts = FuturesUnordered::new();
     let mut failure = io::Error::from(io::ErrorKind::TimedOut);
     for _ in 0..limits::CONNECT_ATTEMPTS_MAX {
-        attempts.push(TcpStream::connect(address));
+        attempts.push(connect_to_any(address));
         match timeout(limits::CONNECT_ATTEMPT_DELAY, attempts.next()).await {
             Ok(Some(Ok(stream))) => return Ok(stream),
             Ok(Some(Err(error))) => failure = error,

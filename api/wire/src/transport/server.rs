@@ -9,12 +9,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::limits;
+use crate::reload::sockets;
 use futures::future::BoxFuture;
 use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use rialto_types::id::Timestamp;
 use rustls::pki_types::CertificateDer;
+use socket2::{SockAddr, Type};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpSocket, TcpStream, UnixListener, UnixStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -84,14 +86,29 @@ pub fn serve_local(
 
 /// Binds an address without listening, so connections to it are still refused.
 pub fn bind(address: SocketAddr) -> io::Result<TcpSocket> {
-    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
-    socket.set_reuseaddr(true)?;
-    socket.bind(address)?;
+    let socket = if let Some(inherited) = sockets::take_all(Type::STREAM, address).pop() {
+        TcpSocket::from_std_stream(inherited.into())
+    } else {
+        let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+        socket.set_reuseaddr(true)?;
+        socket.bind(address)?;
+        socket
+    };
+    sockets::share_copy(&socket)?;
     Ok(socket)
 }
 
 /// Binds a Unix socket. Replaces a stale socket file, but fails if a process is listening on it.
 pub fn bind_local(path: &Path) -> io::Result<UnixListener> {
+    let listener = match sockets::take_all(Type::STREAM, SockAddr::unix(path)?).pop() {
+        Some(inherited) => UnixListener::from_std(inherited.into())?,
+        None => bind_new_local(path)?,
+    };
+    sockets::share_copy(&listener)?;
+    Ok(listener)
+}
+
+fn bind_new_local(path: &Path) -> io::Result<UnixListener> {
     match std::os::unix::net::UnixStream::connect(path) {
         Ok(_) => return Err(io::ErrorKind::AddrInUse.into()),
         Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => {

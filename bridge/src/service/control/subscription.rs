@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use bytes::Bytes;
-use rialto_control::liveness::{StreamId, SubscriberKey};
+use rialto_control::liveness::{StreamId, SubscriberKey, is_replaced, subscriber_id};
 use rialto_control::traffic::GatewayKey;
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::{ClusterName, GatewayName, InstanceId, Revision, Role, SpiffeId};
@@ -50,7 +50,7 @@ impl Subscribers {
 
     fn open_explain_queue(&self, key: &SubscriberKey) -> mpsc::Receiver<ExplainCall> {
         let (sender, receiver) = mpsc::channel(limits::EXPLAIN_QUEUE_MAX);
-        if matches!(key.role, Role::Gateway | Role::Edge) {
+        if matches!(key.role, Role::Gateway | Role::Edge) && !is_replaced(&key.id) {
             lock(&self.explain_queues).insert(key.clone(), sender);
         }
         receiver
@@ -99,7 +99,7 @@ pub(super) struct Subscription {
 }
 
 impl Subscription {
-    pub(super) async fn run(self, mut incoming: Streaming<SubscriberMessage>) {
+    pub(super) async fn run(mut self, mut incoming: Streaming<SubscriberMessage>) {
         let first = tokio::time::timeout(limits::CONNECT_TIMEOUT, incoming.message()).await;
         let Ok(Ok(Some(SubscriberMessage { message: Some(FromSubscriber::Hello(hello)) }))) = first
         else {
@@ -107,6 +107,7 @@ impl Subscription {
             let _ = self.replies.send(Err(problem_to_status(&problem))).await;
             return;
         };
+        self.key.id = subscriber_id(&self.key.id, hello.replaced_generation);
         // Start at the subscriber's revision: it would reject an older snapshot from a lagging
         // node.
         let current = hello.revision.unwrap_or_default().into();

@@ -12,6 +12,9 @@ use serde::de::DeserializeOwned;
 
 /// The configuration of one component, or of a whole node.
 pub(super) trait ComponentConfig: DeserializeOwned {
+    /// The components that must be ready before a reload takes effect; 0 if there is no reload.
+    const RELOADED_COMPONENTS: u32 = 0;
+
     /// Validates the configuration as a start would.
     fn check(&self) -> anyhow::Result<()>;
 
@@ -28,18 +31,24 @@ impl ComponentConfig for rialto_bridge::Config {
 }
 
 impl ComponentConfig for rialto_gateway::Config {
+    const RELOADED_COMPONENTS: u32 = 1;
+
     fn check(&self) -> anyhow::Result<()> {
         Ok(self.check()?)
     }
 }
 
 impl ComponentConfig for rialto_gateway::EdgeConfig {
+    const RELOADED_COMPONENTS: u32 = 1;
+
     fn check(&self) -> anyhow::Result<()> {
         Ok(self.check()?)
     }
 }
 
 impl ComponentConfig for rialto_dns::Config {
+    const RELOADED_COMPONENTS: u32 = 1;
+
     fn check(&self) -> anyhow::Result<()> {
         Ok(self.check()?)
     }
@@ -65,6 +74,8 @@ pub(crate) struct NodeConfig {
 }
 
 impl ComponentConfig for NodeConfig {
+    const RELOADED_COMPONENTS: u32 = 3;
+
     fn check(&self) -> anyhow::Result<()> {
         self.agent.check().context("`agent`")?;
         self.gateway.check().context("`gateway`")?;
@@ -110,9 +121,9 @@ fn parse<C: DeserializeOwned>(text: &str) -> anyhow::Result<C> {
     })
 }
 
-/// Prints the result of `--check` for a valid configuration. Also validates the registry file: an
-/// agent would start with a bad one and wait for a fix, but `--check` reports it.
-pub(super) fn print_check(path: &Path, config: &impl ComponentConfig) -> anyhow::Result<()> {
+/// Validates the files that a valid configuration names, and returns the output of `--check`. An
+/// agent would start with a bad registry file and wait for a fix, but `--check` and a reload fail.
+pub(super) fn check_files(path: &Path, config: &impl ComponentConfig) -> anyhow::Result<String> {
     let mut text = format!("the configuration in `{}` can be used\n", path.display());
     if let Some(RegistrySource::Static(registry)) = config.agent().map(|agent| &agent.registry) {
         match static_file::read(registry) {
@@ -134,5 +145,5 @@ pub(super) fn print_check(path: &Path, config: &impl ComponentConfig) -> anyhow:
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         runtime.block_on(rialto_agent::check_files(agent))?;
     }
-    print::text(&text).map_err(|failure| anyhow!(failure.render()))
+    Ok(text)
 }

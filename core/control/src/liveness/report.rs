@@ -152,7 +152,10 @@ impl LivenessReport {
         cluster: &ClusterName,
         reported: &[GatewayAddress],
     ) -> GatewayCount {
-        let seen = || self.subscribers_of(cluster).filter(|part| part.role == Role::Gateway);
+        let seen = || {
+            self.subscribers_of(cluster)
+                .filter(|it| it.role == Role::Gateway && !super::is_replaced(&it.id))
+        };
         let is_present = |id: &&InstanceId| {
             !self.left.iter().any(|left| {
                 let SubscriberKey { cluster: of, role, id: gone } = &left.part;

@@ -373,3 +373,13 @@ fn an_unreachable_edge_is_listed_like_a_gateway() {
     let found = crate::status::convergence(&state, &liveness, state.revision(), Vec::new());
     assert_eq!(found.unreachable, [edge]);
 }
+
+#[test]
+fn a_replaced_process_has_an_id_of_its_own() {
+    for id in ["gateway-0", &"a".repeat(63)] {
+        let id = key(id).id;
+        assert_eq!(subscriber_id(&id, 0), id);
+        assert_ne!(subscriber_id(&id, 1), subscriber_id(&id, 2));
+        assert!(is_replaced(&subscriber_id(&id, u32::MAX)) && !is_replaced(&id));
+    }
+}

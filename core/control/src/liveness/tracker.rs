@@ -256,6 +256,10 @@ impl LivenessTracker {
     /// Reports everything tracked, with ages as of `now`. `member` is this node's own status.
     pub fn report(&self, member: Option<MemberReport>, now: Instant) -> LivenessReport {
         let subscribers = self.subscribers.iter().filter(|(_, entry)| !entry.lease.is_expired(now));
+        // Nobody misses a replaced process, once it has had the time to reconnect.
+        let subscribers = subscribers.filter(|(key, entry)| {
+            !super::is_replaced(&key.id) || now <= entry.lease.last_seen + limits::LEASE
+        });
         let subscribers = subscribers.map(|(key, entry)| SubscriberStatus {
             cluster: key.cluster.clone(),
             role: key.role,

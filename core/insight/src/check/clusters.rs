@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rialto_control::liveness::{GatewayPresence, GatewaysByCluster};
+use rialto_control::liveness::{GatewayPresence, GatewaysByCluster, is_replaced};
 use rialto_types::error::Code;
 use rialto_types::finding::{self, AgentDiagnostics, FindingLevel};
 use rialto_types::format::Format;
@@ -218,6 +218,7 @@ fn isolated_edges(
         let of_edge = reached.entry((&link.from, &link.from_gateway)).or_default();
         *of_edge.entry(&link.to).or_default() |= link.connections > 0;
     }
+    reached.retain(|(_, id), _| !is_replaced(id));
     let warnings = reached.into_iter().filter_map(|((cluster, id), reached)| {
         let missing = reached.into_iter().filter(|(_, is_reached)| !is_reached);
         let missing: Vec<String> = missing.map(|(name, _)| name.to_string()).collect();
@@ -265,7 +266,7 @@ pub(super) fn disconnected_pairs(
 fn live_gateways(cluster: &ClusterStatus) -> BTreeSet<InstanceId> {
     let gateways = cluster.subscribers.iter().filter(|part| part.role == Role::Gateway);
     let live = gateways.filter(|part| part.contact.state == ContactState::Connected);
-    live.map(|part| part.id.clone()).collect()
+    live.map(|part| part.id.clone()).filter(|id| !is_replaced(id)).collect()
 }
 
 fn edge_processes(clusters: &ClusterStatuses) -> EdgeProcesses<'_> {

@@ -123,7 +123,7 @@ impl PeerGatewayHealth {
 
 fn liveness_timeout(path: PathStats) -> Duration {
     let probes = path.pto.saturating_mul(limits::PEER_SILENCE_PTOS);
-    probes.clamp(limits::PEER_SILENCE_MIN, limits::CONGESTED_IDLE_TIME_MAX)
+    probes.clamp(limits::PEER_SILENCE_MIN, limits::PEER_SILENCE_MAX)
 }
 
 impl PeerCluster {

@@ -30,3 +30,18 @@ fn an_error_that_only_reports_the_callers_deadline_is_not_held_against_the_endpo
 fn grpc_statuses_are_named_by_their_http_equivalents() {
     assert_eq!([14, 8, 4, 13, 2, 0].map(http_status_of_grpc), [503, 429, 504, 500, 500, 200]);
 }
+
+#[test]
+fn a_slow_client_explains_a_timeout_and_a_stalled_one_also_a_reset() {
+    let ms = Duration::from_millis;
+    for (total, longest, expected) in
+        [(400, 400, [false; 2]), (1_900, 50, [true, false]), (1_900, 1_900, [true; 2])]
+    {
+        let delay = ClientDelay { total: ms(total), longest: ms(longest) };
+        assert_eq!(
+            [true, false].map(|it| delay.explains_failure(it, ms(2_000))),
+            expected,
+            "{delay:?}"
+        );
+    }
+}

@@ -141,6 +141,15 @@ impl RateLimiter {
         }
     }
 
+    /// The key of each bucket that is not full, and its [`TokenBucket::spent_ns`].
+    pub(super) fn spent_buckets(&self, now: Instant) -> Vec<(u64, u64)> {
+        let Some(buckets) = self.buckets.get() else { return Vec::new() };
+        let now_ns = nanos_since(buckets.began, now);
+        let spent =
+            |cell: &BucketCell| (cell.key.load(Relaxed), TokenBucket { cell, now_ns }.spent_ns());
+        buckets.cells.iter().map(spent).filter(|(_, spent_ns)| *spent_ns > 0).collect()
+    }
+
     pub(crate) fn bucket(&self, limit: &LimitEntry, key: u64, now: Instant) -> TokenBucket<'_> {
         let is_common = matches!(limit.each, None | Some(LimitKey::Endpoint));
         // The second bucket is for outside clients.

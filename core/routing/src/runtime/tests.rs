@@ -60,3 +60,20 @@ fn the_last_three_endpoints_at_which_a_flow_failed_are_known() {
         "another flow in the same cell"
     );
 }
+
+#[test]
+fn spent_tokens_stay_spent_in_the_next_process_unless_the_limit_has_changed() {
+    let hourly = |requests| json!({"requests": requests, "per": "1h", "burst": 1});
+    let limit = serde_json::from_value(hourly(1)).expect("a limit");
+    let now = std::time::Instant::now();
+    let (mut old, mut new) = (World::new(), World::new());
+    limiters(&mut old, &[&hourly(1)])[0].bucket(&limit, 0, now).spend(900);
+    let after = limiters(&mut new, &[&hourly(2), &hourly(1)]);
+    new.runtime.restore_spent_tokens(
+        &old.runtime.spent_tokens(now),
+        Duration::from_nanos(100),
+        now,
+    );
+    assert_eq!(after[0].spent_buckets(now), []);
+    assert_eq!(after[1].spent_buckets(now), [(0, 800)]);
+}

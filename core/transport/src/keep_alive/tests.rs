@@ -1,54 +1,56 @@
-use std::net::Ipv4Addr;
-
+use super::KeepAliveAction::{Close, Ping, Probe};
 use super::*;
 
-pub(super) const PEER: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1));
+const OUTAGE_MAX: Duration = Duration::from_secs(30);
 
-#[test]
-fn only_a_long_path_or_a_long_queue_extends_the_idle_timeout() {
-    let ms = Duration::from_millis;
-    for (round_trip, round_trip_min, probe_timeout, expected) in [
-        (20, 20, 65, 1_000),
-        (60, 20, 145, 1_000),
-        (400, 400, 825, 2_475),
-        (300, 0, 625, 5_475),
-        (2_000, 0, 2_200, 10_000),
-        (2_000, 2_000, 4_025, 12_075),
-    ] {
-        let path = PathRtt { round_trip: ms(round_trip), round_trip_min: ms(round_trip_min) };
-        assert_eq!(idle_timeout(path, ms(probe_timeout)), ms(expected), "{path:?}");
-    }
-}
-
-#[test]
-fn idle_time_counts_only_the_ticks_that_this_process_observed() {
+/// The tenths of a second at which `action` is due. `step` runs before each tick.
+fn times_of(action: KeepAliveAction, step: impl Fn(u32, &mut KeepAliveSample)) -> Vec<u32> {
     let start = start_time();
-    let at = |ms| start + Duration::from_millis(ms);
-    let mut watch = IdleTracker::new(start);
-    assert_eq!(watch.update(5, at(100)), Duration::ZERO);
-    assert_eq!(watch.update(5, at(200)), Duration::from_millis(100));
-    // A one-minute pause of this process counts as at most two ticks.
-    assert_eq!(watch.update(5, at(60_200)), Duration::from_millis(300));
-    assert_eq!(watch.update(6, at(60_300)), Duration::ZERO);
-    assert_eq!(watch.idle_time(), Duration::ZERO);
+    let mut keep_alive = KeepAlive::new(OUTAGE_MAX, start);
+    let mut sample = KeepAliveSample::default();
+    let is_due = |tick: &u32| {
+        step(*tick, &mut sample);
+        keep_alive.handle_tick(sample, start + *tick * limits::TUNNEL_TICK) == action
+    };
+    (1..900).filter(is_due).collect()
 }
 
 #[test]
-fn congestion_is_remembered_for_one_address_and_a_limited_time() {
-    let address = |text: &str| text.parse().expect("an address");
-    let (now, idle_time) = (start_time(), Duration::from_secs(2));
-    let mut congested = CongestedPaths::default();
-    congested.record(address("::ffff:192.0.2.1"), now);
-    assert!(congested.extends_timeout(PEER, idle_time, now));
-    assert!(!congested.extends_timeout(address("192.0.2.2"), idle_time, now));
+fn a_silent_connection_is_probed_every_second_until_the_outage_is_too_long() {
+    assert_eq!(times_of(Ping, |_, _| {}), [5, 8]);
+    assert_eq!(times_of(Probe, |_, _| {}), Vec::from_iter((18..300).step_by(10)));
+    assert_eq!(times_of(Close, |_, _| {})[0], 300);
+}
 
-    let later = now + limits::CONGESTED_IDLE_TIME_MAX;
-    assert!(!congested.extends_timeout(PEER, idle_time, later));
-    congested.record(address("192.0.2.2"), later);
-    assert_eq!(congested.until.len(), 1);
+#[test]
+fn a_connection_outlives_any_number_of_shorter_outages() {
+    let every_29_s = |tick: u32, it: &mut KeepAliveSample| {
+        it.received = (tick / 290).into();
+        it.replies = it.received;
+    };
+    assert!(times_of(Close, every_29_s).is_empty());
+}
+
+#[test]
+fn a_peer_that_sends_but_does_not_reply_is_in_an_outage_too() {
+    assert_eq!(times_of(Close, |_, it| it.received += 1)[0], 306);
+}
+
+#[test]
+fn the_peer_gets_time_to_retransmit_after_the_path_is_back_but_not_forever() {
+    assert_eq!(times_of(Close, |tick, it| it.is_retransmitting = tick < 260)[0], 560);
+    assert_eq!(times_of(Close, |tick, it| it.is_retransmitting = tick % 50 < 9)[0], 600);
+}
+
+#[test]
+fn a_pause_of_this_process_is_no_outage() {
+    let start = start_time();
+    let mut keep_alive = KeepAlive::new(OUTAGE_MAX, start);
+    keep_alive.handle_tick(KeepAliveSample::default(), start + 2 * OUTAGE_MAX);
+    assert_eq!(keep_alive.idle_time(), 2 * limits::TUNNEL_TICK);
 }
 
 #[expect(clippy::disallowed_methods, reason = "a test needs some instant to start from")]
-pub(super) fn start_time() -> std::time::Instant {
-    std::time::Instant::now()
+fn start_time() -> Instant {
+    Instant::now()
 }

@@ -131,6 +131,12 @@ impl ResponseHead {
         }
     }
 
+    /// Whether the headers describe a body, even if this response must not have one.
+    pub fn announces_body(&self) -> bool {
+        let by_status = !matches!(self.status, 204 | 304);
+        self.headers.chunked || self.headers.content_length.map_or(by_status, |length| length > 0)
+    }
+
     /// Whether the connection can be reused after the body has been read.
     pub fn is_persistent(&self) -> bool {
         self.version != HttpVersion::Http10

@@ -7,13 +7,15 @@
 //!   output <── send <───── each stream's outbox <─┘
 //! ```
 //!
-//! A client's connection serves only that client, so a flood closes it. All callers share a
+//! A client's connection serves only that client, so a flood closes it. Many requests share a
 //! connection to an endpoint, so nothing that happens on a single stream may close it.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::task::{Context, Poll, Waker};
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use rialto_gateway_io::clock;
 use rialto_gateway_io::memory::MemoryBudget;
 use rialto_gateway_io::waker::{store_waker, wake};
 use slab::Slab;
@@ -83,6 +85,14 @@ pub struct Http2Session {
     floods: FloodCounters,
     stream_window: StreamWindow,
     awaits_settings_ack: bool,
+    /// Set if streams' windows grow with the path.
+    round_trip: Option<Duration>,
+    /// When the first settings were sent, while their acknowledgement is awaited to measure that.
+    measured_since: Option<Instant>,
+    /// Streams that have filled their window, and when a reader last caught up with one.
+    full_streams: usize,
+    caught_up_at: Option<Instant>,
+    is_strained: bool,
     /// Bytes of DATA since the last update of the connection's window.
     received_bytes: u32,
 
@@ -109,6 +119,7 @@ struct StreamState {
     opened_at: u64,
     inbox: Inbox,
     outbox: Outbox,
+    has_filled_window: bool,
     failure: Option<StreamFailure>,
     /// The task that waits for `failure`.
     watcher: Option<Waker>,
@@ -155,6 +166,11 @@ impl Http2Session {
             floods: FloodCounters::default(),
             stream_window: StreamWindow::new(config.stream_window_bytes, budget.usage()),
             awaits_settings_ack: false,
+            round_trip: None,
+            measured_since: None,
+            full_streams: 0,
+            caught_up_at: None,
+            is_strained: false,
             received_bytes: 0,
             output: own_preface.to_vec(),
             output_sent: 0,
@@ -168,6 +184,26 @@ impl Http2Session {
         };
         session.send_initial_settings();
         session
+    }
+
+    /// For a client that may be far away. Call it before the first output is sent.
+    pub fn allow_window_growth(&mut self) {
+        self.round_trip = Some(limits::HTTP2_INITIAL_ROUND_TRIP);
+        self.measured_since = Some(clock::precise());
+    }
+
+    /// Whether a new stream could suffer from another one: the endpoint has not read an upload, or
+    /// buffers a response for a slow reader. Servers limit both for a whole connection.
+    pub fn is_held_up(&self) -> bool {
+        let is_recent = |at| clock::coarse() < at + limits::HTTP2_HELD_UP_TIME;
+        self.full_streams > 0
+            || self.caught_up_at.is_some_and(is_recent)
+            || self.send_window < frame::PAYLOAD_BYTES
+    }
+
+    /// Whether the endpoint has complained of load, or may still hold an abandoned response.
+    pub fn is_strained(&self) -> bool {
+        self.is_strained
     }
 
     pub fn serves_client(&self) -> bool {
@@ -238,11 +274,18 @@ impl Http2Session {
             opened_at,
             inbox,
             outbox,
+            has_filled_window: false,
             failure: None,
             watcher: None,
         });
         self.open.insert(id, key);
         key
+    }
+
+    #[inline]
+    pub fn is_receiving(&self, key: StreamKey) -> bool {
+        let stream = &self.streams[key];
+        !stream.inbox.has_ended() && stream.failure.is_none()
     }
 
     /// Forgets a stream, and resets it if it is still open.
@@ -251,7 +294,10 @@ impl Http2Session {
         // After a complete response, this code only stops the upload (RFC 9113 section 8.1).
         let has_responded = self.serves_client() && self.streams[key].outbox.has_ended;
         self.reset(key, if has_responded { ErrorCode::NO_ERROR } else { ErrorCode::CANCEL });
-        self.streams.remove(key);
+        self.full_streams -= usize::from(self.streams.remove(key).has_filled_window);
+        if self.streams.is_empty() {
+            self.caught_up_at = None;
+        }
         if self.streams.is_empty() && self.streams.capacity() > limits::HTTP2_KEPT_STREAMS_MAX {
             self.streams = Slab::new();
             self.requests = VecDeque::new();
@@ -279,12 +325,19 @@ impl Http2Session {
     ) -> Poll<Result<bool, StreamFailure>> {
         let stream = &mut self.streams[key];
         let id = stream.id;
-        let increment = stream.inbox.take_window_update(self.stream_window.update_threshold());
+        let mut increment = stream.inbox.take_window_update(self.stream_window.update_threshold());
+        if let Some((bytes, round_trip)) = increment.zip(self.round_trip) {
+            increment = Some(stream.inbox.fit_to_path(bytes, round_trip, &self.budget));
+        }
         let polled = stream.inbox.read(on_end, out);
         if polled.is_pending() {
             store_waker(&mut stream.inbox.reader, context.waker());
+            if std::mem::take(&mut stream.has_filled_window) {
+                self.full_streams -= 1;
+                self.caught_up_at = Some(clock::coarse());
+            }
         }
-        if let Some(increment) = increment {
+        if let Some(increment @ 1..) = increment {
             self.send_frame(frame::WINDOW_UPDATE, 0, id, &increment.to_be_bytes());
         }
         polled
@@ -336,6 +389,8 @@ impl Http2Session {
         self.reset_count += usize::from(failure != StreamFailure::ResetByPeer(ErrorCode::NO_ERROR));
         self.discard_outbox(key);
         let stream = &mut self.streams[key];
+        self.is_strained |= (stream.has_filled_window && !stream.inbox.has_ended())
+            || failure == StreamFailure::ResetByPeer(ErrorCode::ENHANCE_YOUR_CALM);
         stream.failure = Some(failure);
         stream.inbox.fail(failure);
         wake(&mut stream.watcher);

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use nix::libc;
 use nix::sys::socket::getsockopt;
-use rialto_transport::keep_alive::TcpSample;
 use rialto_transport::memory::PathRtt;
 use tokio::time::Instant;
 
@@ -22,10 +21,10 @@ const PATH_MTU: usize = 15;
 const ROUND_TRIP_US: usize = 17;
 const CONGESTION_WINDOW_SEGMENTS: usize = 20;
 const RETRANSMITTED: usize = 25;
+const BYTES_ACKED: usize = 30;
+const BYTES_RECEIVED: usize = 32;
 const SENT: usize = 34;
-const RECEIVED: usize = 35;
 const ROUND_TRIP_MIN_US: usize = 37;
-const DATA_RECEIVED: usize = 38;
 
 #[derive(Debug, Clone, Copy)]
 struct TcpInfo;
@@ -47,11 +46,10 @@ pub struct TcpStats {
     pub rto: Duration,
     /// Consecutive expiries of the retransmission timer.
     pub timeouts: u8,
-    pub segments_received: u32,
     pub segments_sent: u64,
     pub segments_retransmitted: u64,
-    /// Includes segments that wait for a lost one, but not mere acknowledgements.
-    pub data_segments_received: u32,
+    pub bytes_acked: u64,
+    pub bytes_received: u64,
     pub mtu: u16,
     pub congestion_window_bytes: u32,
     /// Whether data or a zero-window probe is unacknowledged.
@@ -90,15 +88,18 @@ impl TcpStats {
         // The kernel probes a peer whose receive window is zero. The last byte of the first word
         // counts unacknowledged probes; the latest may have just been sent.
         let [_, _, timeouts, probes] = words[COUNTS].to_ne_bytes();
+        let double_word = |at: usize| {
+            u64::from_ne_bytes(std::array::from_fn(|it| words[at + it / 4].to_ne_bytes()[it % 4]))
+        };
         Some(Self {
             round_trip: Duration::from_micros(words[ROUND_TRIP_US].into()),
             round_trip_min: Duration::from_micros(words[ROUND_TRIP_MIN_US].into()),
             rto: Duration::from_micros((words[TIMEOUT_US] >> doubled).into()),
             timeouts,
-            segments_received: words[RECEIVED],
             segments_sent: words[SENT].into(),
             segments_retransmitted: words[RETRANSMITTED].into(),
-            data_segments_received: words[DATA_RECEIVED],
+            bytes_acked: double_word(BYTES_ACKED),
+            bytes_received: double_word(BYTES_RECEIVED),
             mtu: u16::try_from(words[PATH_MTU]).unwrap_or(u16::MAX),
             congestion_window_bytes: words[CONGESTION_WINDOW_SEGMENTS]
                 .saturating_mul(words[SEGMENT_BYTES]),
@@ -109,15 +110,5 @@ impl TcpStats {
 
     pub fn path_rtt(&self) -> PathRtt {
         PathRtt { round_trip: self.round_trip, round_trip_min: self.round_trip_min }
-    }
-
-    pub fn sample(&self) -> TcpSample {
-        TcpSample {
-            path: self.path_rtt(),
-            rto: self.rto,
-            has_timed_out: self.timeouts > 0,
-            segments_received: self.segments_received,
-            data_segments_received: self.data_segments_received,
-        }
     }
 }

@@ -5,8 +5,13 @@ use std::future::poll_fn;
 use std::task::{Poll, Waker};
 
 use rialto_gateway_http::error::CodecError;
+use rialto_gateway_http::head::ResponseHead;
 
-use super::{ExchangeError, Truncation};
+use super::{ExchangeError, ExchangeOptions, Truncation};
+
+mod client_wait;
+
+use client_wait::ClientWait;
 
 /// State shared by an attempt's upload, download and timeouts.
 #[derive(Default)]
@@ -20,10 +25,18 @@ pub(super) struct ExchangeProgress {
     pub(super) responded: Cell<bool>,
     /// Set once the response has started to reach the client.
     pub(super) response_started: Cell<Option<(u16, Truncation)>>,
-    /// The upload is waiting for the client's body.
-    pub(super) awaits_body: Cell<bool>,
-    /// Whether the request body has no idle timeout.
-    pub(super) may_pause: Cell<bool>,
+    /// The response is complete, and the upload continues.
+    pub(super) downloaded: Cell<bool>,
+    pub(super) may_upload_on: Cell<bool>,
+    pub(super) is_upload_stopped: Cell<bool>,
+    /// It was upgraded to a protocol in which only the FIN may show that the data is complete.
+    pub(super) is_opaque: Cell<bool>,
+    pub(super) is_http1_client: Cell<bool>,
+    /// The waits for the client's body, and for the client to read.
+    sender: ClientWait,
+    reader: ClientWait,
+    /// The client has asked for `100 Continue` and got nothing, so it waits for the service.
+    awaits_continue: Cell<bool>,
     /// Asks the download to flush a deferred acceptance and to check that the client is still
     /// connected.
     pub(super) check_client: Cell<bool>,
@@ -31,7 +44,7 @@ pub(super) struct ExchangeProgress {
     /// request.
     pub(super) is_stalled: Cell<bool>,
     pub(super) activity: Cell<u64>,
-    /// Set while the upload waits for `accepted` or `upgraded`.
+    /// Set while the upload waits for a flag.
     upload_waker: Cell<Option<Waker>>,
 }
 
@@ -50,7 +63,7 @@ impl ExchangeProgress {
         self.wake_upload();
     }
 
-    /// Suspends the upload until `flag`, which is `accepted` or `upgraded`, is set.
+    /// Suspends the upload until `flag` is set.
     pub(super) fn wait_for(&self, flag: &Cell<bool>) -> impl Future<Output = ()> {
         poll_fn(|context| {
             if flag.get() {
@@ -85,9 +98,17 @@ impl ExchangeProgress {
         }
     }
 
-    /// Whether the attempt is waiting for more of the client's request. Other waits have no idle
-    /// timeout: a client may read slowly, and the route's timeout limits the service.
-    pub(super) fn is_client_late(&self) -> bool {
-        !self.may_pause.get() && self.awaits_body.get() && self.response_started.get().is_none()
+    /// Whether a connection stays open after a response that precedes the end of its request.
+    /// Clients would stop their upload at `connection: close`.
+    pub(super) fn expects_rest_of_body(
+        &self,
+        head: &ResponseHead,
+        options: &ExchangeOptions<'_>,
+    ) -> bool {
+        let request = options.request;
+        self.is_http1_client.get()
+            && head.status() < 300
+            && !request.expects_continue
+            && !request.may_pause
     }
 }

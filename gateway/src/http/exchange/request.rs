@@ -10,6 +10,7 @@ use rialto_gateway_io::memory::MemoryBudget;
 
 use crate::http::replay::ReplayBuffer;
 use crate::http::transport::{ChunkSink, ChunkSource, wait_closed};
+use crate::limits;
 
 /// The body of a request that is being proxied. It outlives its attempts.
 #[derive(Debug)]
@@ -78,6 +79,20 @@ impl<'a, C: ChunkSource> ProxyRequest<'a, C> {
                 return;
             }
         }
+    }
+
+    /// Discards the rest of a body that the service has stopped reading. Returns whether it has
+    /// ended in time.
+    pub(super) async fn discard_rest(&mut self) -> bool {
+        let discard = async {
+            let mut inbox = Chunks::default();
+            while !self.body.is_complete()
+                && matches!(self.source.read(&mut inbox).await, Ok(true))
+                && self.decode(&mut inbox, &mut Chunks::default()).is_ok()
+            {}
+            self.body.is_complete()
+        };
+        tokio::time::timeout(limits::HTTP1_LINGER_PAUSE_MAX, discard).await == Ok(true)
     }
 
     /// Resolves when the client cancels a delayed request.

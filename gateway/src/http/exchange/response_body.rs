@@ -5,12 +5,14 @@ use std::io;
 use std::pin::pin;
 use std::task::Poll;
 
+use bytes::Buf as _;
 use rialto_gateway_http::body::BodyDecoder;
 use rialto_gateway_http::chunks::Chunks;
 use rialto_gateway_http::error::CodecError;
 
-use super::{ExchangeError, ExchangeProgress, Truncation, try_read_more};
+use super::{ExchangeError, ExchangeProgress, RequestOptions, Truncation, try_read_more};
 use crate::http::transport::{ChunkSink, ChunkSource};
+use crate::limits;
 use crate::observe::Observer;
 
 /// The state of a response body that is being relayed.
@@ -29,6 +31,7 @@ pub(super) struct BodyRelay<'a> {
     pub(super) has_length: bool,
     /// Whether the client's connection stays open after the body.
     pub(super) keep_alive: bool,
+    pub(super) has_stall_timeout: bool,
 }
 
 impl BodyRelay<'_> {
@@ -51,11 +54,11 @@ impl BodyRelay<'_> {
                 Some(Ok(false) | Err(_)) => self.body.body_bytes() > 0,
             };
             if should_write && !self.out.is_empty() {
-                progress.response_started.set(Some(self.started));
-                if !self.keep_alive && self.body.is_complete() && self.body.reset_code().is_none() {
-                    client.expect_last_write();
+                let is_first = progress.response_started.replace(Some(self.started)).is_none();
+                if is_first && self.started.1 == Truncation::NeedsReset {
+                    client.set_incomplete(true);
                 }
-                client.write(self.out).await.map_err(|_| ExchangeError::ClientGone)?;
+                self.write(client, progress).await.map_err(|_| ExchangeError::ClientGone)?;
                 self.observer.inspect(|observer| observer.on_body_relayed(self.body.body_bytes()));
                 progress.record_activity();
             }
@@ -82,6 +85,46 @@ impl BodyRelay<'_> {
         }
     }
 
+    async fn write(
+        &mut self,
+        client: &mut impl ChunkSink,
+        progress: &ExchangeProgress,
+    ) -> io::Result<()> {
+        // A large write would hide the progress of a slow client.
+        while self.has_stall_timeout && self.out.remaining() > limits::HTTP_STALL_BYTES {
+            Box::pin(write_part(client, self.out, progress)).await?;
+        }
+        let is_last = self.body.is_complete() && self.body.reset_code().is_none();
+        if is_last && !self.keep_alive && progress.uploaded.get() {
+            client.expect_last_write();
+        }
+        progress.wait_for_reader(pin!(client.write(self.out))).await
+    }
+
+    /// Ends the response, and decides whether the upload continues. The status of a gRPC call ends
+    /// both directions.
+    pub(super) async fn finish(
+        &self,
+        client: &mut impl ChunkSink,
+        progress: &ExchangeProgress,
+        request: &RequestOptions<'_>,
+    ) {
+        let (status, truncation) = self.started;
+        let is_close_delimited = truncation == Truncation::NeedsReset;
+        let may_upload_on =
+            (!progress.uploaded.get() || progress.upgraded.get()) && !request.may_pause;
+        progress.may_upload_on.set(may_upload_on);
+        if is_close_delimited {
+            client.set_incomplete(false);
+        }
+        if may_upload_on && (is_close_delimited || status >= 300) {
+            // The upload notices a client that is gone.
+            let _ = Box::pin(client.shutdown()).await;
+        } else if !self.keep_alive {
+            client.finish();
+        }
+    }
+
     fn decode(&mut self, progress: &ExchangeProgress) -> Result<(), ExchangeError> {
         while let Some(mut chunk) = self.inbox.pop() {
             self.body.decode(&mut chunk, self.out).map_err(|defect| {
@@ -95,6 +138,24 @@ impl BodyRelay<'_> {
         }
         Ok(())
     }
+}
+
+async fn write_part(
+    client: &mut impl ChunkSink,
+    out: &mut Chunks,
+    progress: &ExchangeProgress,
+) -> io::Result<()> {
+    let mut part = Chunks::default();
+    let mut bytes_left = limits::HTTP_STALL_BYTES;
+    while bytes_left > 0
+        && let Some(mut chunk) = out.pop()
+    {
+        let piece = chunk.split_to(chunk.len().min(bytes_left));
+        bytes_left -= piece.len();
+        part.push(piece);
+        out.push_front(chunk);
+    }
+    progress.wait_for_reader(pin!(client.write(&mut part))).await
 }
 
 /// Reads from the upstream, and fails if the client disconnects in the meantime.

@@ -1,3 +1,5 @@
+mod stalls;
+
 use std::cell::Cell;
 use std::collections::VecDeque;
 use std::io;
@@ -45,6 +47,8 @@ async fn extra_bytes_after_a_response_never_reach_the_client() {
     let mut case = Case::new(&head, [Step::Bytes(OK)]);
     assert!(!case.run().await.expect("a response").is_reusable);
     assert!(!case.client.text().ends_with("hi"));
+    let mut case = Case::new(&head, [Step::Bytes(OK.trim_end_matches("hi"))]);
+    assert!(!case.run().await.expect("a response").is_reusable, "the body may come later");
 }
 
 #[tokio::test]
@@ -165,8 +169,14 @@ async fn a_refusal_is_returned_with_nothing_delivered_to_the_client() {
 async fn an_accept_timeout_aborts_only_if_there_is_another_upstream() {
     let mut case = Case::new(GET, []);
     case.upstream.accepts = Accepts::Never;
-    let silence =
-        AcceptTimeout { time_max: BRIEF, replies: &|| 0, ping: &|| (), on_timeout: &|| true };
+    let silence = AcceptTimeout {
+        time_max: BRIEF,
+        replies: &|| 0,
+        ping: &|| (),
+        wait_max: limits::FLOW_OPEN_TIME_MAX,
+        time_until_stalled: &|| Some(limits::PEER_SILENCE_MIN),
+        on_timeout: &|| true,
+    };
     assert_eq!(case.run_with(Some(silence)).await, Err(ExchangeError::AcceptTimedOut));
 
     let count = Cell::new(0);
@@ -174,10 +184,37 @@ async fn an_accept_timeout_aborts_only_if_there_is_another_upstream() {
         count.set(count.get() + 1);
         count.get() == 3
     };
-    let silence =
-        AcceptTimeout { time_max: BRIEF, replies: &|| 0, ping: &|| (), on_timeout: &asked };
+    let silence = AcceptTimeout {
+        time_max: BRIEF,
+        replies: &|| 0,
+        ping: &|| (),
+        wait_max: limits::FLOW_OPEN_TIME_MAX,
+        time_until_stalled: &|| Some(limits::PEER_SILENCE_MIN),
+        on_timeout: &asked,
+    };
     assert_eq!(case.run_with(Some(silence)).await, Err(ExchangeError::AcceptTimedOut));
     assert_eq!(count.get(), 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_accepted_request_leaves_a_stalled_tunnel_only_before_its_response() {
+    let stalled = AcceptTimeout {
+        time_max: BRIEF,
+        replies: &|| 0,
+        ping: &|| (),
+        on_timeout: &|| true,
+        wait_max: SILENCE,
+        time_until_stalled: &|| None,
+    };
+    let steps = [Step::Silence, Step::Bytes(OK)];
+    assert_eq!(
+        Case::new(GET, steps).run_with(Some(stalled)).await,
+        Err(ExchangeError::AcceptTimedOut)
+    );
+    let nowhere_else = AcceptTimeout { on_timeout: &|| false, ..stalled };
+    Case::new(GET, steps).run_with(Some(nowhere_else)).await.expect("it waits");
+    let begun = [Step::Bytes(OK.trim_end_matches('i')), Step::Silence, Step::Bytes("i")];
+    Case::new(GET, begun).run_with(Some(stalled)).await.expect("it waits");
 }
 
 #[tokio::test(start_paused = true)]
@@ -244,7 +281,7 @@ async fn a_malformed_body_ends_the_request() {
     assert_eq!(case.run().await, Err(ExchangeError::ClientGone));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn an_early_response_closes_both_connections() {
     let mut case = Case::new(POST, [Step::Bytes(OK)]);
     case.content = vec![Step::Bytes("hi"), Step::Wait];
@@ -305,8 +342,14 @@ async fn reads_stop_at_the_replay_limit_until_the_upstream_accepts() {
     let mut case = Case::new(&head, []);
     case.content = vec![Step::Bytes(&chunk); 8];
     case.upstream.accepts = Accepts::Never;
-    let silence =
-        AcceptTimeout { time_max: BRIEF, replies: &|| 0, ping: &|| (), on_timeout: &|| true };
+    let silence = AcceptTimeout {
+        time_max: BRIEF,
+        replies: &|| 0,
+        ping: &|| (),
+        wait_max: limits::FLOW_OPEN_TIME_MAX,
+        time_until_stalled: &|| Some(limits::PEER_SILENCE_MIN),
+        on_timeout: &|| true,
+    };
     assert_eq!(case.run_with(Some(silence)).await, Err(ExchangeError::AcceptTimedOut));
     let sent = case.upstream_sink.bytes.len() - head.len();
     assert!(sent > 0 && sent <= limits::REPLAY_BYTES_MAX, "{sent}");

@@ -61,6 +61,10 @@ impl<S: ChunkSink> ChunkSink for Throttled<'_, S> {
         }
     }
 
+    fn set_incomplete(&mut self, is_incomplete: bool) {
+        self.sink.set_incomplete(is_incomplete);
+    }
+
     fn finish(&mut self) {
         self.sink.finish();
     }

@@ -54,6 +54,7 @@ impl Watchdog<'_, '_> {
         }
         let period =
             options.request.limits.body_idle_timeout.min(limits::HTTP_CLIENT_CHECK_INTERVAL);
+        let period = period.min(options.request.limits.stall_timeout.unwrap_or(period));
         let mut idle = Duration::ZERO;
         loop {
             let activity = self.progress.activity.get();
@@ -65,18 +66,41 @@ impl Watchdog<'_, '_> {
             } else {
                 period
             };
-            self.wait(step).await?;
-            if self.progress.activity.get() != activity {
-                idle = Duration::ZERO;
-                continue;
+            if self.wait_or_fail_over(step, options).await? {
+                return Ok(ExchangeError::AcceptTimedOut);
             }
-            idle += step;
-            if idle >= options.request.limits.body_idle_timeout && self.progress.is_client_late() {
-                return Ok(ExchangeError::SlowRequest);
+            idle =
+                if self.progress.activity.get() == activity { idle + step } else { Duration::ZERO };
+            if let Some(error) = self.progress.stalled_client(idle, options.request) {
+                return Ok(error);
             }
-            self.progress.is_stalled.set(true);
-            self.trigger_liveness_check().await;
+            if !idle.is_zero() {
+                self.progress.is_stalled.set(true);
+                self.trigger_liveness_check().await;
+            }
         }
+    }
+
+    /// Returns early with `true` if the tunnel stalls while the request can still go elsewhere.
+    async fn wait_or_fail_over(
+        &mut self,
+        time: Duration,
+        options: &ExchangeOptions<'_>,
+    ) -> Result<bool, DeadlineExceeded> {
+        let end = self.now + time;
+        while let Some(peer) = &options.accept_timeout
+            && self.progress.can_replay.get()
+            && !self.progress.responded.get()
+            && self.now < end
+        {
+            let pause = match (peer.time_until_stalled)() {
+                Some(pause) => pause,
+                None if (peer.on_timeout)() => return Ok(true),
+                None => limits::TUNNEL_KEEP_ALIVE,
+            };
+            self.wait(pause.min(end - self.now)).await?;
+        }
+        self.wait(end - self.now).await.map(|()| false)
     }
 
     async fn until_accepted(
@@ -89,7 +113,7 @@ impl Watchdog<'_, '_> {
             if self.progress.accepted.get() {
                 return Ok(None);
             }
-            if (timeout.on_timeout)() || started.elapsed() > limits::FLOW_OPEN_TIME_MAX {
+            if (timeout.on_timeout)() || started.elapsed() > timeout.wait_max {
                 return Ok(Some(ExchangeError::AcceptTimedOut));
             }
         }

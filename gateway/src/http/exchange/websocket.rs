@@ -16,7 +16,7 @@ use super::response_body::read_upstream;
 use super::{ExchangeError, ExchangeProgress};
 use crate::http::transport::{ChunkSink, ChunkSource};
 use crate::limits;
-use crate::shared::FlowTracker;
+use crate::shared::{DrainPhase, FlowTracker};
 
 /// A Close frame with status 1001, "going away".
 const CLOSE_FRAME: [u8; 4] = [0x88, 2, 0x03, 0xe9];
@@ -38,7 +38,7 @@ pub(super) async fn wait_drain_or_idle(
         }
     };
     tokio::select! {
-        () = flows.drain_started() => {}
+        () = flows.reached(DrainPhase::Stopping) => {}
         () = idle => {}
     }
 }
@@ -71,7 +71,8 @@ pub(super) async fn relay(
             close_sent = true;
         }
         if !out.is_empty() {
-            client.write(&mut out).await.map_err(|_| ExchangeError::ClientGone)?;
+            let written = progress.wait_for_reader(pin!(client.write(&mut out))).await;
+            written.map_err(|_| ExchangeError::ClientGone)?;
             progress.record_activity();
         }
         let arrived = tokio::select! {

@@ -41,8 +41,9 @@ use crate::http::pipeline::{ClientInfo, Stage};
 use crate::http::stream_pool::StreamPool;
 use crate::http::transport::{ChunkSink, ChunkSource};
 use crate::ingress::Downstream;
+use crate::limits;
 use crate::metrics::Side;
-use crate::shared::FlowGuard;
+use crate::shared::{DrainPhase, FlowGuard};
 
 const TOO_MANY_RESETS: Violation = Violation::flood("too many streams were reset");
 
@@ -72,6 +73,9 @@ pub(crate) async fn serve(
     let caller = Rc::new(caller);
     let budget = &http.shared.metrics.memory;
     let mut session = Http2Session::new(PeerRole::Client, http.http2, budget);
+    if caller.first.is_some() {
+        session.allow_window_growth();
+    }
     let started = session.receive(&prefix);
     drop(prefix);
     let mut socket = Http2Socket::new(stream, tls, session, budget);
@@ -98,7 +102,7 @@ async fn drive(
     let upstream = shared.tables.with(|it| {
         detect::upstream_protocol(&it.snapshot, service, *port, DownstreamProtocol::Http2)
     });
-    let mut draining = pin!(shared.flows.drain_started().fuse());
+    let mut draining = pin!(shared.flows.reached(DrainPhase::Redirecting).fuse());
     let mut is_ending = false;
     let mut last_request = Instant::now();
     let mut idle = pin!(sleep_until(last_request + header_timeout.min(idle_max)));
@@ -324,6 +328,7 @@ async fn serve_request(
         stream,
         is_head_request: parsed.as_ref().is_ok_and(RequestHead::is_head_request),
         is_websocket: request.is_websocket,
+        has_refused: false,
         head: response_head_reader(),
         parsed: None,
         body: None,
@@ -365,7 +370,21 @@ async fn serve_request(
         let is_over = timeout.is_some_and(|(began, time_max)| began.elapsed() >= time_max);
         let status = if is_over { grpc::DEADLINE_EXCEEDED } else { grpc::UNAVAILABLE };
         client.sink.abort(head.is_grpc().then_some(status));
+    } else if client.sink.has_refused && stream.is_receiving() {
+        Box::pin(discard_upload(stream)).await;
     }
+}
+
+/// Gives a client time to end an upload that was refused. curl 7.88 drops the response
+/// if the reset follows at once.
+async fn discard_upload(stream: &Http2Stream) {
+    let discard = async {
+        while stream.is_receiving()
+            && matches!(RequestSource(stream).read(&mut Chunks::default()).await, Ok(true))
+        {
+        }
+    };
+    let _ = tokio::time::timeout(limits::HTTP2_LINGER_TIME_MAX, discard).await;
 }
 
 /// The body of a client's request.
@@ -404,6 +423,8 @@ struct ResponseSink<'a> {
     stream: &'a Http2Stream,
     is_head_request: bool,
     is_websocket: bool,
+    /// Whether the status tells the client to stop its upload.
+    has_refused: bool,
     head: HeadReader,
     /// The head that the next write probably begins with.
     parsed: Option<ResponseHead>,
@@ -424,6 +445,7 @@ impl ResponseSink<'_> {
         if head.is_interim() {
             self.head = response_head_reader();
         } else {
+            self.has_refused = head.status() >= 300;
             self.body = Some(SendBody::new(self.stream, framing));
         }
         Ok(())

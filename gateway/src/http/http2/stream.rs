@@ -76,6 +76,11 @@ impl Http2Stream {
         self.session.borrow_mut().reset(self.key, code);
     }
 
+    /// Whether the peer may still send on it.
+    pub(super) fn is_receiving(&self) -> bool {
+        self.session.borrow().is_receiving(self.key)
+    }
+
     pub(super) fn has_failed(&self) -> bool {
         self.session.borrow().failure(self.key).is_some()
     }

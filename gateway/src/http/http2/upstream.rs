@@ -1,9 +1,9 @@
-//! The pool of HTTP/2 connections to endpoints. Many requests share each connection.
+//! The pool of HTTP/2 connections to endpoints. The requests of one caller share them.
 
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
 use std::io;
-use std::net::{Shutdown, SocketAddr};
+use std::net::Shutdown;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
@@ -28,6 +28,7 @@ use super::stream::{Http2Stream, SharedSession};
 use crate::http::alarm::LazyAlarm;
 use crate::http::exchange::{self, ExchangeError, ExchangeOptions, ProxyRequest, Response};
 use crate::http::transport::{ChunkSink, ChunkSource};
+use crate::http::upstream_key::UpstreamKey;
 use crate::{config, limits};
 
 /// A reservation for one stream on a connection.
@@ -80,9 +81,9 @@ pub(crate) struct Http2Pool {
     config: config::Http2Config,
     budget: MemoryBudget,
     scratch: Rc<ScratchBuffer>,
-    open: RefCell<FxHashMap<SocketAddr, Vec<Http2Connection>>>,
+    open: RefCell<FxHashMap<UpstreamKey, Vec<Http2Connection>>>,
     /// The latest dial to each endpoint. It has no permits, and is closed when the dial ends.
-    dialing: RefCell<FxHashMap<SocketAddr, Rc<Semaphore>>>,
+    dialing: RefCell<FxHashMap<UpstreamKey, Rc<Semaphore>>>,
 }
 
 #[derive(Debug)]
@@ -95,22 +96,27 @@ struct Http2Connection {
 }
 
 impl Http2Connection {
-    /// Reserves a stream, unless the connection is retired or full.
-    fn reserve_stream(&mut self) -> Option<StreamSlot> {
-        let streams_max =
-            self.state.session.borrow().streams_max().min(limits::HTTP2_UPSTREAM_STREAMS_MAX);
-        if self.is_retired() || self.state.active.get() >= streams_max {
+    /// Reserves a stream, unless the connection is retired, full or held up.
+    fn reserve_stream(&mut self, is_exclusive: bool) -> Option<StreamSlot> {
+        let session = self.state.session.borrow();
+        let limit = if is_exclusive { 1 } else { limits::HTTP2_UPSTREAM_STREAMS_MAX };
+        if self.state.active.get() >= limit.min(session.streams_max())
+            || session.is_held_up()
+            || self.is_retired()
+        {
             return None;
         }
         self.last_used = clock::for_timer(clock::coarse());
         Some(StreamSlot::new(&self.state))
     }
 
-    /// Servers close a connection with too many reset streams, which also fails other callers'
+    /// Servers close a connection with too many reset streams, which also fails its other
     /// requests. The pool replaces a connection before it reaches that point.
     fn is_retired(&self) -> bool {
         let session = self.state.session.borrow();
-        session.is_exhausted() || session.reset_count() >= limits::HTTP2_UPSTREAM_CANCELS_MAX
+        session.is_exhausted()
+            || session.is_strained()
+            || session.reset_count() >= limits::HTTP2_UPSTREAM_CANCELS_MAX
     }
 
     fn is_idle(&self) -> bool {
@@ -150,33 +156,33 @@ impl Http2Pool {
         Self { config, budget, scratch, ..Self::default() }
     }
 
-    pub(crate) fn checkout(&self, endpoint: SocketAddr) -> Option<StreamSlot> {
+    pub(crate) fn checkout(&self, key: UpstreamKey) -> Option<StreamSlot> {
         self.open
             .borrow_mut()
-            .get_mut(&endpoint)?
+            .get_mut(&key)?
             .iter_mut()
-            .find_map(Http2Connection::reserve_stream)
+            .find_map(|connection| connection.reserve_stream(key.is_exclusive))
     }
 
     /// Waits for a dial in progress and reserves a stream on its connection, so that a burst of
     /// requests does not open one connection each. Returns `None` if the caller has to dial itself.
-    pub(crate) async fn join_dial(&self, endpoint: SocketAddr) -> Option<StreamSlot> {
+    pub(crate) async fn join_dial(&self, key: UpstreamKey) -> Option<StreamSlot> {
         let has_capacity = |dial: &&Rc<Semaphore>| {
             !dial.is_closed() && Rc::strong_count(dial) <= limits::HTTP2_UPSTREAM_STREAMS_MAX
         };
-        let dial = Rc::clone(self.dialing.borrow().get(&endpoint).filter(has_capacity)?);
+        let dial = Rc::clone(self.dialing.borrow().get(&key).filter(has_capacity)?);
         let _closed = dial.acquire().await;
-        self.checkout(endpoint)
+        self.checkout(key)
     }
 
     /// Connects. Requests are sent without waiting for the endpoint's settings.
     pub(crate) async fn dial(
         &self,
-        endpoint: SocketAddr,
+        key: UpstreamKey,
         connect: impl Future<Output = io::Result<TcpStream>>,
     ) -> io::Result<StreamSlot> {
         let dial = DialGuard(Rc::new(Semaphore::new(0)));
-        self.dialing.borrow_mut().insert(endpoint, Rc::clone(&dial.0));
+        self.dialing.borrow_mut().insert(key, Rc::clone(&dial.0));
         let stream = connect.await?;
         let session = Http2Session::new(PeerRole::Endpoint, self.config, &self.budget);
         let socket = Http2Socket::new(stream, None, session, &self.budget);
@@ -193,9 +199,9 @@ impl Http2Pool {
             ack_monitor: AckTimer::default(),
         };
         let scratch = Rc::clone(&self.scratch);
-        tokio::task::spawn_local(drive(endpoint, socket, state, self.config, scratch));
+        tokio::task::spawn_local(drive(key, socket, state, self.config, scratch));
         let mut open = self.open.borrow_mut();
-        let connections = open.entry(endpoint).or_default();
+        let connections = open.entry(key).or_default();
         connections.retain(|connection| !(connection.is_retired() && connection.is_idle()));
         connections.push(connection);
         Ok(slot)
@@ -217,7 +223,7 @@ impl Http2Pool {
 
 /// The connection's task. It ends when the pool has dropped the connection, or the endpoint has.
 async fn drive(
-    endpoint: SocketAddr,
+    UpstreamKey { endpoint, .. }: UpstreamKey,
     mut socket: Http2Socket,
     state: Rc<Http2ConnectionState>,
     config: config::Http2Config,

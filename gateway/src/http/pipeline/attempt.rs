@@ -33,6 +33,7 @@ use crate::http::session::SessionHeaders;
 use crate::http::stream_pool::{PoolKey, StreamPool};
 use crate::http::transport::{ChunkSink, ChunkSource, TunnelSink, TunnelSource};
 use crate::http::{propagation, upstream};
+use crate::limits;
 use crate::observe::FlowInfo;
 
 /// Why a request ends without a complete response from the service.
@@ -180,7 +181,12 @@ impl<R: ChunkSource, W: ChunkSink> OutboundRequest<'_, '_, '_, '_, R, W> {
             time_max: connection.response_timeout(),
             replies: &|| connection.stats().replies,
             ping: &|| connection.ping(),
-            on_timeout: &|| attempt.on_accept_timeout(),
+            on_timeout: &|| attempt.on_accept_timeout(&connection),
+            wait_max: attempt.accept_time_max(),
+            time_until_stalled: &|| {
+                let left = connection.time_until_unresponsive().unwrap_or(limits::TUNNEL_TICK);
+                (!connection.is_stalled()).then_some(left)
+            },
         };
         let session = SessionHeaders::for_peer(self.session, self.staged.downstream.port, attempt);
         let options = ExchangeOptions {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use rialto_gateway_http::chunks::Chunks;
-use rialto_gateway_io::socket::{AckTimer, TcpStats};
+use rialto_gateway_io::socket::{AckTimer, TcpStats, set_incomplete};
 use socket2::SockRef;
 use tokio::io::{AsyncWriteExt, Interest};
 use tokio::net::TcpStream;
@@ -66,6 +66,10 @@ impl ChunkSink for EndpointSink<'_> {
             Some(written) => written,
             None => self.write_blocked(chunks).await,
         }
+    }
+
+    fn set_incomplete(&mut self, is_incomplete: bool) {
+        set_incomplete(self.half.as_ref(), is_incomplete);
     }
 
     fn finish(&mut self) {}

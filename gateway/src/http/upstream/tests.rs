@@ -34,13 +34,31 @@ async fn a_connection_is_reused() {
 }
 
 #[tokio::test]
+async fn an_idle_connection_is_only_for_its_own_caller() {
+    let (origins, listener) = start().await;
+    let endpoint = address(&listener).endpoint;
+    let [own, other] = ["own", "other"].map(|account| {
+        let identity = format!("spiffe://east.rialto/ns/shop/sa/{account}").parse().ok();
+        origins.key(
+            endpoint,
+            &CallerInfo { identity, cluster: "east".parse().expect("a name"), address: None },
+        )
+    });
+    origins.checkin(own, TcpStream::connect(endpoint).await.expect("a connection"));
+    assert_eq!(
+        [other, own].map(|key| origins.checkout(key, Duration::MAX).is_some()),
+        [false, true]
+    );
+}
+
+#[tokio::test]
 async fn an_idle_connection_is_closed_after_the_configured_time() {
     let (_, listener) = start().await;
     for (idle_time_max, kept) in [(Duration::from_secs(3600), 1), (Duration::ZERO, 0)] {
         let mut config = config::HttpConfig::default();
         config.http1.endpoint_idle_time_max = idle_time_max;
         let origins = UpstreamPool::new(&config, MemoryBudget::default());
-        let stream = TcpStream::connect(address(&listener)).await.expect("a connection");
+        let stream = TcpStream::connect(address(&listener).endpoint).await.expect("a connection");
         origins.checkin(address(&listener), stream);
         origins.close_expired();
         assert_eq!(origins.count.get(), kept, "{idle_time_max:?}");
@@ -204,8 +222,8 @@ async fn start() -> (UpstreamPool, TcpListener) {
     (UpstreamPool::new(&config::HttpConfig::default(), MemoryBudget::default()), listener)
 }
 
-fn address(listener: &TcpListener) -> SocketAddr {
-    listener.local_addr().expect("bound")
+fn address(listener: &TcpListener) -> UpstreamKey {
+    UpstreamKey { endpoint: listener.local_addr().expect("bound"), caller: 0, is_exclusive: false }
 }
 
 async fn read_head(stream: &mut TcpStream) {
@@ -228,7 +246,7 @@ fn parse(request: &str) -> RequestHead {
 
 async fn ask(
     origins: &UpstreamPool,
-    endpoint: SocketAddr,
+    endpoint: UpstreamKey,
     request: &str,
 ) -> Result<Response, ExchangeError> {
     let head = parse(request);

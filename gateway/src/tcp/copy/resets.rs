@@ -11,8 +11,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use rialto_gateway_io::scratch::ScratchBuffer;
+use rialto_gateway_io::socket::UrgentSafeReader;
 use rialto_gateway_io::socket::tls::{ClientTls, PlainReader};
-use rialto_gateway_tunnel::{RecvStream, StreamError};
+use rialto_gateway_tunnel::{RecvStream, StreamError, TunnelConnection};
 use tokio::io::{AsyncWriteExt, Interest};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{ReadHalf, WriteHalf};
@@ -61,7 +62,7 @@ impl<'a> RelaySocket<'a> {
         scratch: &ScratchBuffer,
         socket: &mut ReadHalf<'_>,
     ) -> Result<Bytes, TcpRelayError> {
-        let mut reader = PlainReader { socket, tls: self.tls };
+        let mut reader = PlainReader { socket: UrgentSafeReader(socket.as_ref()), tls: self.tls };
         let error = match scratch.read(&mut reader, limits::RELAY_READ_BYTES_MAX).await {
             Ok(chunk) if chunk.is_empty() && self.is_reset.get() => {
                 io::ErrorKind::ConnectionReset.into()
@@ -107,6 +108,23 @@ impl<'a> RelaySocket<'a> {
         Box::pin(sleep(self.delivery_time)).await;
         self.wait_for_delivery().await;
         Err((self.wrap_error)(error))
+    }
+
+    /// Delays a reset while an outage holds up the data before it.
+    pub(super) async fn wait_for_tunnel(&self, tunnel: TunnelConnection) {
+        let Some(last_read) = self.last_read.get() else { return };
+        if last_read.elapsed()
+            > tunnel.idle_time() + self.delivery_time + limits::RELAY_BROKEN_GRACE
+        {
+            return;
+        }
+        let (began, replies) = (Instant::now(), tunnel.stats().replies);
+        tunnel.ping();
+        while tunnel.stats().replies == replies && !tunnel.is_closed() {
+            sleep(began.elapsed().min(limits::TUNNEL_KEEP_ALIVE)).await;
+        }
+        // Lost data is sent again only now.
+        sleep(began.elapsed().min(limits::RELAY_BROKEN_GRACE)).await;
     }
 
     async fn wait_for_delivery(&self) {

@@ -44,7 +44,7 @@ pub(super) fn open(world: &World, cluster: &str) -> SocketAddr {
     let socket = UdpSocket::from_std(socket.into()).expect("registers");
     let address = socket.local_addr().expect("bound");
     let port = Port {
-        socket,
+        socket: socket.into(),
         service: service(),
         endpoint: None,
         port: PORT,

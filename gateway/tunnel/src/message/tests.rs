@@ -19,6 +19,7 @@ fn summary() -> PeerMessage {
 fn hello() -> PeerMessage {
     let place = ConnectionOwner { worker: u64::MAX, connection: ConnectionId::next() };
     PeerMessage::Hello {
+        start: None,
         gateway: "gateway-1".parse().expect("valid"),
         format: Format::CURRENT,
         place: Some(place),

@@ -2,7 +2,6 @@
 //! messages.
 
 use std::rc::Rc;
-use std::time::Duration;
 
 use rialto_types::error::Chain;
 use rialto_types::format::Format;
@@ -20,6 +19,7 @@ use crate::{ConnectionLost, TransportKind, TunnelConnection, TunnelIncoming};
 impl TunnelPool {
     /// Accepts connections, with a limited number of concurrent handshakes.
     pub(super) async fn accept_loop(self) {
+        rialto_wire::reload::owned().await;
         while let Some(incoming) = self.inner.endpoint.accept().await {
             let address = incoming.remote_address();
             let in_progress =
@@ -51,10 +51,9 @@ impl TunnelPool {
         with_timeout(limits::HANDSHAKE_TIME_MAX, async {
             let connection = incoming.handshake().await.map_err(Error::Handshake)?;
             let peer = self.identify(&connection)?;
-            let own =
-                |peer: &PeerState| peer.connections.iter().filter(|it| !it.is_borrowed()).count();
-            let count = self.inner.peers.borrow().get(&peer).map_or(0, own);
-            if count >= limits::PEER_CONNECTIONS_MAX {
+            let count =
+                self.inner.peers.borrow().get(&peer).and_then(PeerState::excessive_connections);
+            if let Some(count) = count {
                 connection.close("too many connections");
                 return Err(Error::TooMany(count));
             }
@@ -86,11 +85,14 @@ impl TunnelPool {
         let place =
             Some(ConnectionOwner { worker: self.inner.worker_id, connection: connection.id() });
         let gateway = self.inner.gateway.clone();
-        let hello = PeerMessage::Hello { gateway, format: Format::CURRENT, place };
-        message::write(&mut control, &hello).await.map_err(Error::Hello)?;
+        let start = Some(self.endpoint().start_id);
+        let hello = PeerMessage::Hello { gateway, format: Format::CURRENT, place, start };
+        let is_tcp = connection.transport() == TransportKind::Tcp;
+        let bytes_min = if is_tcp { limits::TCP_HELLO_BYTES } else { 0 };
+        message::write_padded(&mut control, &hello, bytes_min).await.map_err(Error::Hello)?;
         let mut reader =
             ControlReader::new(connection.accept_control().await.map_err(Error::Handshake)?);
-        let Some(PeerMessage::Hello { format, place, .. }) =
+        let Some(PeerMessage::Hello { format, place, start, .. }) =
             reader.next().await.map_err(Error::Hello)?
         else {
             connection.close("no greeting");
@@ -107,14 +109,14 @@ impl TunnelPool {
             ConnectionOrigin::Accepted(outbox)
         };
         let pooled = PeerConnection::new(connection.clone(), origin, format, relay);
-        let pooled = PeerConnection { remote: place, ..pooled };
+        let pooled = PeerConnection { remote: place, start_id: start, ..pooled };
         // Nobody calls an edge.
         let siblings = self.inner.siblings.as_ref().filter(|_| !dialled && peer.edge.is_none());
         let status = siblings.map(|siblings| siblings.offer(&peer, &pooled));
-        pooled.send(self.summary_message());
-        pooled.send(self.dead_message());
-        if self.inner.draining.get() {
-            pooled.send(PeerMessage::Draining);
+        self.send_notice(&pooled);
+        if !self.is_replaced() {
+            pooled.send(self.summary_message());
+            pooled.send(self.dead_message());
         }
         // The relay or this gateway may have begun to stop during the handshake.
         if pooled.relay.as_ref().is_some_and(|relay| !self.is_open_relay(relay)) {
@@ -180,12 +182,8 @@ impl TunnelPool {
             let removed =
                 entry.connections.extract_if(.., |it| it.connection.id() == connection.id());
             let was_direct = removed.filter(|it| it.relay.is_none()).count() > 0;
-            if let (Some(ConnectionLost::IdleTimeout(idle_time)), true) = (reason, was_direct) {
-                entry.avoid_idle_siblings(connection.transport(), *idle_time);
-                self.inner.has_suspects.set(true);
-            }
-            // Connections over one dead path time out one by one.
-            if !entry.draining && entry.has_only_suspects() {
+            // Flows have already waited for a silent peer.
+            if !entry.draining && !entry.is_silent && entry.has_only_suspects() {
                 entry.dial_deadline = Some(Instant::now() + limits::DIAL_WAIT_MAX);
                 entry.was_connected = true;
                 self.inner.has_suspects.set(true);
@@ -202,19 +200,6 @@ impl TunnelPool {
         }
         self.inner.changed.notify_waiters();
         self.inner.upkeep_due.notify_one();
-    }
-
-    /// A connection that stops responding causes no event, but flows need another peer or a relay.
-    pub(super) async fn run_idle_checks(self) {
-        loop {
-            tokio::time::sleep(limits::TUNNEL_TICK).await;
-            let peers = self.inner.peers.borrow();
-            let mut connections = peers.values().flat_map(|peer| &peer.connections);
-            if connections.any(|entry| entry.connection.is_unresponsive()) {
-                self.inner.has_suspects.set(true);
-                self.inner.upkeep_due.notify_one();
-            }
-        }
     }
 
     async fn accept_streams(&self, peer: &PeerId, connection: &TunnelConnection) {
@@ -256,6 +241,20 @@ impl TunnelPool {
                     }
                     self.inner.upkeep_due.notify_one();
                 }
+                PeerMessage::Replaced => {
+                    connection.load().mark_peer_replaced();
+                    renew
+                        .filter(|_| !connection.load().is_retired())
+                        .into_iter()
+                        .for_each(Notify::notify_one);
+                    self.inner.upkeep_due.notify_one();
+                }
+                PeerMessage::Standby | PeerMessage::Serving => {
+                    connection.load().set_peer_standby(message == PeerMessage::Standby);
+                    self.inner.upkeep_due.notify_one();
+                }
+                PeerMessage::Starved => self.handle_starved(peer, connection.transport()),
+                PeerMessage::Stopping => self.handle_stopping(peer),
                 PeerMessage::Draining => self.handle_draining(peer),
                 PeerMessage::Hello { .. } | PeerMessage::SameSummary | PeerMessage::Unknown => {}
             }
@@ -277,10 +276,15 @@ impl TunnelPool {
             }
             PeerMessage::Summary { services } => shared.services = services.to_vec(),
             PeerMessage::Dead { ports } => shared.dead_ports.clone_from(ports),
+            PeerMessage::Stopping => shared.is_stopping = true,
             PeerMessage::Draining => shared.is_draining = true,
             PeerMessage::Hello { .. }
             | PeerMessage::SameSummary
             | PeerMessage::Retiring
+            | PeerMessage::Standby
+            | PeerMessage::Serving
+            | PeerMessage::Replaced
+            | PeerMessage::Starved
             | PeerMessage::Unknown => {}
         });
     }
@@ -294,6 +298,13 @@ impl TunnelPool {
         self.inner.changed.notify_waiters();
     }
 
+    pub(super) fn handle_stopping(&self, peer: &PeerId) {
+        if let Some(entry) = self.inner.peers.borrow_mut().get_mut(peer) {
+            entry.is_stopping = true;
+        }
+        self.inner.has_suspects.set(true);
+    }
+
     /// Keeps the connections: the peer may still open streams for its own flows.
     pub(super) fn handle_draining(&self, peer: &PeerId) {
         if let Some(entry) = self.inner.peers.borrow_mut().get_mut(peer) {
@@ -301,24 +312,6 @@ impl TunnelPool {
         }
         self.inner.upkeep_due.notify_one();
         self.emit(PoolEvent::Draining { peer: peer.clone() });
-    }
-}
-
-impl PeerState {
-    /// After one connection has timed out, the others on the same transport that are almost as idle
-    /// have most likely failed too, and new flows should not try them one by one. Those with flows
-    /// wait for their own timeout, because they may only be congested.
-    fn avoid_idle_siblings(&mut self, transport: TransportKind, idle_time: Duration) {
-        for PeerConnection { connection, replies_at_timeout, .. } in &mut self.connections {
-            if connection.transport() != transport || connection.idle_time() <= idle_time / 2 {
-                continue;
-            }
-            if connection.load().halves() == 0 {
-                connection.close("idle, and another connection to the same gateway timed out");
-            } else {
-                *replies_at_timeout = Some(connection.stats().replies);
-            }
-        }
     }
 }
 

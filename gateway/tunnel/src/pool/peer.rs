@@ -1,5 +1,7 @@
 //! A worker's connections to one peer gateway, and the choice between them.
 
+use std::time::Duration;
+
 use rialto_types::format::Format;
 use rialto_types::resource::cluster::GatewayAddress;
 use rialto_types::traffic::{TransportChoice, TransportReason, TunnelTransport};
@@ -11,7 +13,7 @@ use super::preference::TransportPreference;
 use super::{DialSlot, PeerId, RelaySchedule};
 use crate::limits;
 use crate::message::{ConnectionOwner, PeerMessage};
-use crate::{TransportKind, TunnelConnection};
+use crate::{ConnectionStats, TransportKind, TunnelConnection};
 
 pub(super) struct PeerState {
     /// `None` for a peer that is not in the snapshot, such as an edge.
@@ -20,6 +22,13 @@ pub(super) struct PeerState {
     pub(super) slots: Vec<DialSlot>,
     pub(super) connections: Vec<PeerConnection>,
     pub(super) draining: bool,
+    pub(super) is_stopping: bool,
+    /// Whether it has connections, and none of them responds.
+    pub(super) is_silent: bool,
+    /// How long that has lasted while another gateway of its cluster has responded.
+    pub(super) silent_alone: Duration,
+    /// Until when flows that would otherwise fail wait for the silence to end.
+    pub(super) outage_deadline: Option<Instant>,
     /// Until when flows wait for a connection. `None` once a dial has finished.
     pub(super) dial_deadline: Option<Instant>,
     /// Until when a replacement of the last, retired connection is expected.
@@ -37,6 +46,10 @@ impl PeerState {
             slots: Vec::new(),
             connections: Vec::new(),
             draining: false,
+            is_stopping: false,
+            is_silent: false,
+            outage_deadline: None,
+            silent_alone: Duration::ZERO,
             dial_deadline: None,
             replacement_deadline: None,
             was_connected: false,
@@ -49,8 +62,8 @@ impl PeerState {
     pub(super) fn wait_deadline(&self, now: Instant) -> Option<Instant> {
         self.address.as_ref()?;
         if self.connections.iter().any(PeerConnection::is_usable) {
-            let until =
-                self.dial_deadline.filter(|until| now < *until && self.has_only_suspects())?;
+            let is_waiting = || self.is_silent || self.has_only_suspects();
+            let until = self.dial_deadline.filter(|until| now < *until && is_waiting())?;
             // A reply clears the suspicion without an event.
             return Some(until.min(now + limits::TUNNEL_TICK));
         }
@@ -70,7 +83,18 @@ impl PeerState {
     pub(super) fn add(&mut self, connection: PeerConnection) {
         self.connections.push(connection);
         self.draining = false;
+        self.is_stopping = false;
+        self.is_silent = false;
+        self.outage_deadline = None;
         self.replacement_deadline = None;
+    }
+
+    /// The number of this worker's own connections, if the peer may open no more.
+    pub(super) fn excessive_connections(&self) -> Option<usize> {
+        let own = self.connections.iter().filter(|it| !it.is_borrowed());
+        let (count, current) = (own.clone().count(), own.filter(|it| it.is_current()).count());
+        (current >= limits::PEER_CONNECTIONS_MAX || count >= limits::PEER_CONNECTIONS_WITH_OLD_MAX)
+            .then_some(count)
     }
 
     /// Call after a connection was retired. If it was the last, flows wait for its replacement.
@@ -137,6 +161,7 @@ pub(super) enum ConnectionOrigin {
 pub(super) struct PeerConnection {
     pub(super) connection: TunnelConnection,
     pub(super) origin: ConnectionOrigin,
+    pub(super) added_at: Instant,
     /// The newest format that the peer can read.
     pub(super) format: Format,
     /// The gateway that relays it.
@@ -146,8 +171,11 @@ pub(super) struct PeerConnection {
     /// The count of replies when a flow on this connection, or a sibling connection, timed out.
     /// Another reply clears the suspicion.
     pub(super) replies_at_timeout: Option<u64>,
-    /// Packets sent and lost as of the last path sample.
-    pub(super) sampled_packets: (u64, u64),
+    /// The statistics as of the last path sample.
+    pub(super) sampled: ConnectionStats,
+    pub(super) was_stalled: bool,
+    /// From its `Hello`.
+    pub(super) start_id: Option<u64>,
 }
 
 impl PeerConnection {
@@ -162,9 +190,12 @@ impl PeerConnection {
             origin,
             format,
             relay,
+            added_at: Instant::now(),
             remote: None,
             replies_at_timeout: None,
-            sampled_packets: (0, 0),
+            sampled: ConnectionStats::default(),
+            was_stalled: false,
+            start_id: None,
         }
     }
 
@@ -178,6 +209,13 @@ impl PeerConnection {
 
     pub(super) fn is_usable(&self) -> bool {
         !self.connection.is_closed() && !self.connection.load().is_retired()
+    }
+
+    /// Whether it is usable and needs no replacement.
+    pub(super) fn is_current(&self) -> bool {
+        self.is_usable()
+            && !self.connection.is_unresponsive()
+            && !self.connection.load().is_last_resort()
     }
 
     /// Whether it is usable and needs no relay.
@@ -213,13 +251,19 @@ impl PeerConnection {
     }
 
     /// Lower is better. Most new flows are small, so they avoid bulk transfers.
-    fn rank(&self, preferred: TransportKind) -> ([bool; 5], [usize; 2]) {
+    fn rank(&self, preferred: TransportKind) -> ([bool; 6], [usize; 2]) {
         let load = self.connection.load();
         let is_other = self.connection.transport() != preferred;
         // At the stream limit, a new flow would have to wait for another to end.
         let is_full = load.halves() >= limits::TUNNEL_STREAMS_MAX as usize;
-        let drawbacks =
-            [self.is_suspect(), is_full, self.relay.is_some(), self.is_borrowed(), is_other];
+        let drawbacks = [
+            self.is_suspect(),
+            is_full,
+            load.is_last_resort(),
+            self.relay.is_some(),
+            self.is_borrowed(),
+            is_other,
+        ];
         (drawbacks, [load.bulk(), load.blocked()])
     }
 }

@@ -128,11 +128,23 @@ impl TransportPreference {
         self.switch_votes = 0;
     }
 
+    /// Prefers TCP while UDP delivers too little, unless TCP is blocked.
+    pub(super) fn set_udp_throttled(&mut self, is_throttled: bool) {
+        if is_throttled && self.reason != Reason::TcpBlocked {
+            self.transport = TransportKind::Tcp;
+            self.reason = Reason::UdpThrottled;
+            self.is_probing = false;
+        } else if self.reason == Reason::UdpThrottled {
+            *self = Self::new(TransportKind::Quic);
+        }
+    }
+
     /// Re-evaluates the preference. Called every `TRANSPORT_CHECK_INTERVAL`.
     pub(super) fn evaluate(&mut self, path: PathSample, now: Instant) {
         let is_due = self.retry_at.is_none_or(|retry| retry <= now);
         match (self.transport, self.reason) {
             (TransportKind::Tcp, Reason::UdpBlocked) => self.is_probing |= is_due,
+            (TransportKind::Tcp, Reason::UdpThrottled) => {}
             (TransportKind::Quic, reason) => {
                 let is_short = path.round_trip < limits::TRANSPORT_SHORT_PATH;
                 let is_lossy = path.is_lossy(limits::TRANSPORT_CLEAN_PER_MILLE);

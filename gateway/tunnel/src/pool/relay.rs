@@ -99,15 +99,19 @@ impl TunnelPool {
     pub(super) fn update_relayed(&self) {
         let relays = self.connected_relays();
         let is_open = |relay: &PeerId| relays.iter().any(|(open, _)| open == relay);
-        let is_lasting = |it: &PeerConnection| {
-            it.is_usable()
-                && it.relay.as_ref().map_or_else(|| !it.connection.is_unresponsive(), is_open)
-        };
+        let is_lasting =
+            |it: &PeerConnection| it.is_current() && it.relay.as_ref().is_none_or(is_open);
         let now = Instant::now();
         for (id, peer) in self.inner.peers.borrow_mut().iter_mut() {
             // The peer retires those that it has dialled, when its own workers can do without.
-            let is_own = |it: &PeerConnection| it.relay.is_some() && it.is_dialled();
-            if peer.connections.iter().any(|it| it.is_direct() && !it.is_suspect()) {
+            let is_own = |it: &PeerConnection| {
+                it.relay.is_some() && it.is_dialled() && self.may_retire(&it.connection)
+            };
+            if peer
+                .connections
+                .iter()
+                .any(|it| it.is_direct() && it.is_current() && !it.is_suspect())
+            {
                 peer.retire_if(is_own);
             } else if peer.connections.iter().any(is_lasting) {
                 peer.retire_if(|it| is_own(it) && !is_lasting(it));
@@ -128,7 +132,8 @@ impl TunnelPool {
 
     /// Whether `relay` may carry new connections.
     pub(super) fn is_open_relay(&self, relay: &PeerId) -> bool {
-        let is_listed = |peer: &PeerState| peer.address.is_some() && !peer.draining;
+        let is_listed =
+            |peer: &PeerState| peer.address.is_some() && !peer.draining && !peer.is_stopping;
         self.inner.relays.borrow().contains(&relay.cluster)
             && !self.inner.draining.get()
             && self.inner.peers.borrow().get(relay).is_some_and(is_listed)
@@ -250,8 +255,9 @@ impl TunnelPool {
 impl PeerState {
     /// The connection on which a relayed one can run. Relays do not form chains.
     fn relay_connection(&self) -> Option<TunnelConnection> {
-        let best =
-            self.best_connection().filter(|it| it.is_direct() && it.format >= Format::EIGHTH);
+        let best = self
+            .best_connection()
+            .filter(|it| it.is_direct() && it.is_current() && it.format >= Format::EIGHTH);
         best.map(|entry| entry.connection.clone())
     }
 }

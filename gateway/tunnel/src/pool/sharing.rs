@@ -31,6 +31,7 @@ struct SharedConnection {
 pub(super) struct PeerStatus {
     pub(super) services: Vec<HealthSummary>,
     pub(super) dead_ports: Vec<DeadPort>,
+    pub(super) is_stopping: bool,
     pub(super) is_draining: bool,
 }
 
@@ -133,9 +134,13 @@ impl TunnelPool {
             }
             // Every connection gets the same reports, so one of them is enough.
             if self.inner.peers.borrow().get(&peer).is_some_and(|it| it.reports_on(&connection)) {
-                let PeerStatus { services, dead_ports, is_draining } = reports.borrow().clone();
+                let PeerStatus { services, dead_ports, is_stopping, is_draining } =
+                    reports.borrow().clone();
                 self.handle_dead_ports(&peer, dead_ports);
                 self.handle_summary(&peer, services);
+                if is_stopping {
+                    self.handle_stopping(&peer);
+                }
                 if is_draining {
                     self.handle_draining(&peer);
                 }
@@ -147,12 +152,13 @@ impl TunnelPool {
 }
 
 impl SharedConnection {
-    /// When a peer vanishes, its connections time out one by one. The last must not revive it.
+    /// The connections of a vanished peer must not revive it.
     fn is_responsive(&self) -> bool {
         let Self { connection, status, .. } = self;
         !status.borrow().is_draining
             && !connection.is_closed()
             && !connection.load().is_retired()
+            && !connection.load().is_last_resort()
             && connection.idle_time() <= limits::BORROW_IDLE_MAX
     }
 }
@@ -160,7 +166,7 @@ impl SharedConnection {
 impl PeerState {
     /// Whether this worker has dialled a connection that can take flows, and without a relay.
     pub(super) fn has_dialled(&self) -> bool {
-        self.connections.iter().any(|it| it.is_dialled() && it.is_direct())
+        self.connections.iter().any(|it| it.is_dialled() && it.relay.is_none() && it.is_current())
     }
 
     fn has(&self, id: ConnectionId) -> bool {
@@ -169,7 +175,10 @@ impl PeerState {
 
     /// Whether this is the connection whose reports count: the newest one.
     fn reports_on(&self, connection: &TunnelConnection) -> bool {
-        self.connections.last().is_some_and(|entry| entry.connection.id() == connection.id())
+        let current = self.connections.iter().rfind(|entry| entry.is_current());
+        current
+            .or(self.connections.last())
+            .is_some_and(|entry| entry.connection.id() == connection.id())
     }
 
     /// Open flows stay on the connections.

@@ -1,5 +1,5 @@
-//! Maintains one dialled connection. Redials when it is lost, must be renewed, or should switch
-//! transports.
+//! Maintains one dialled connection. Redials when it is lost, stalls, must be renewed, or should
+//! switch transports.
 
 use std::cell::Cell;
 use std::pin::pin;
@@ -7,22 +7,43 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use rand::RngExt;
+use rialto_transport::limits::LARGE_PACKET_TEST_INTERVAL;
 use rialto_types::resource::cluster::{GatewayAddress, trust_domain};
 use rialto_types::traffic::TransportReason;
 use tokio::sync::{Notify, oneshot};
 use tokio::task::AbortHandle;
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
-use super::preference::PathSample;
-use super::{Error, PeerConnection, PeerId, PeerState, PoolEvent, TunnelPool};
+use super::{Error, PeerId, PeerState, PoolEvent, TunnelPool};
 use crate::limits;
 use crate::quic::DialError;
+use crate::tls::SegmentSize;
 use crate::{ConnectionLost, TransportKind, TunnelConnection};
 
 /// A task that maintains one dialled connection.
 pub(super) struct DialSlot {
     pub(super) task: AbortHandle,
     pub(super) signals: Rc<SlotSignals>,
+}
+
+impl DialSlot {
+    pub(super) fn switch_to(&self, wanted: TransportKind) {
+        if self.signals.transport.get().is_some_and(|transport| transport != wanted) {
+            self.signals.switch.notify_one();
+        }
+    }
+}
+
+/// Why a slot dials.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum DialReason {
+    /// It needs a new connection, on any transport.
+    Required,
+    /// The same, unless the current connection responds again.
+    Stalled,
+    SwitchTransport,
+    /// The current connection has small segments, which the path may not need.
+    TestLargePackets,
 }
 
 /// Signals to a slot's task.
@@ -37,6 +58,25 @@ pub(super) struct SlotSignals {
     transport: Cell<Option<TransportKind>>,
 }
 
+impl SlotSignals {
+    /// `test` is the time until large packets are tried, if the connection avoids them.
+    async fn next_reason(&self, current: &TunnelConnection, test: Option<Duration>) -> DialReason {
+        tokio::select! {
+            biased;
+            lost = current.closed() => {
+                if lost != ConnectionLost::ClosedLocally {
+                    sleep(limits::DIAL_DELAY_MIN.mul_f64(rand::random())).await;
+                }
+                DialReason::Required
+            }
+            () = self.renew.notified() => DialReason::Required,
+            () = current.stalled() => DialReason::Stalled,
+            () = self.switch.notified() => DialReason::SwitchTransport,
+            () = sleep(test.unwrap_or_default()), if test.is_some() => DialReason::TestLargePackets,
+        }
+    }
+}
+
 /// What a slot dials.
 #[derive(Clone)]
 struct DialTarget {
@@ -45,6 +85,7 @@ struct DialTarget {
     peer: PeerId,
     address: GatewayAddress,
     renew: Rc<Notify>,
+    segments: SegmentSize,
 }
 
 /// A connection in transit from the dialling task to its slot. It is retired if the slot does not
@@ -71,63 +112,110 @@ impl TunnelPool {
         address: GatewayAddress,
     ) -> DialSlot {
         let signals = Rc::new(SlotSignals::default());
-        let target = DialTarget { index, peer, address, renew: Rc::clone(&signals.renew) };
+        let renew = Rc::clone(&signals.renew);
+        let target = DialTarget { index, peer, address, renew, segments: SegmentSize::Full };
         let task = self.spawn(self.clone().run_slot(target, Rc::clone(&signals)));
         DialSlot { task, signals }
     }
 
-    async fn run_slot(self, target: DialTarget, signals: Rc<SlotSignals>) {
-        let peer = &target.peer;
-        let mut current: Option<TunnelConnection> = None;
-        // Whether a new connection is required, on any transport.
-        let mut is_due = true;
-        let mut delay = limits::DIAL_DELAY_MIN;
+    async fn run_slot(self, mut target: DialTarget, signals: Rc<SlotSignals>) {
+        let mut current = self.dial_until_connected(&mut target).await;
+        let mut test_delay = Duration::ZERO;
         loop {
-            signals.transport.set(None);
-            let dialled = match &current {
-                Some(existing) if !is_due => self.switch_transport(&target, existing).await,
-                _ => self.dial(&target).await,
-            };
-            match dialled {
-                Ok(connection) => {
-                    if let Some(old) = current.replace(connection) {
-                        self.retire(peer, &old);
-                    }
-                    delay = limits::DIAL_DELAY_MIN;
-                }
-                Err(reason) => {
-                    self.emit(PoolEvent::DialFailed { peer: peer.clone(), reason });
-                    self.handle_dial_failed(peer);
-                    if is_due {
-                        // Jitter, so two gateways that lost each other do not redial in lockstep.
-                        sleep(delay.mul_f64(rand::rng().random_range(0.5..1.0))).await;
-                        delay = (2 * delay).min(limits::DIAL_DELAY_MAX);
-                        if current.as_ref().is_none_or(TunnelConnection::is_closed) {
-                            current = None;
-                        }
-                        continue;
-                    }
-                }
-            }
-            let Some(connection) = &current else { continue };
-            signals.transport.set(Some(connection.transport()));
-            if self.endpoint().supports(connection.transport().other()) {
+            signals.transport.set(Some(current.transport()));
+            if self.endpoint().supports(current.transport().other()) {
                 let now = Instant::now().into_std();
                 self.with_peer(&target, |peer| peer.evaluate_if_short(now));
             }
-            is_due = tokio::select! {
-                lost = connection.closed() => {
-                    current = None;
-                    if lost != ConnectionLost::ClosedLocally {
-                        sleep(limits::DIAL_DELAY_MIN.mul_f64(rand::rng().random_range(0.0..1.0)))
-                            .await;
-                    }
-                    true
+            if current.transport() == TransportKind::Quic {
+                target.segments = SegmentSize::Full;
+            }
+            let test = (target.segments == SegmentSize::Small).then_some(test_delay);
+            let reason = signals.next_reason(&current, test).await;
+            signals.transport.set(None);
+            let has_tested = reason == DialReason::TestLargePackets;
+            test_delay = if has_tested { LARGE_PACKET_TEST_INTERVAL } else { Duration::ZERO };
+            let next = match reason {
+                DialReason::Required => Some(self.dial_until_connected(&mut target).await),
+                DialReason::Stalled => self.replace_stalled(&mut target, &current).await,
+                DialReason::SwitchTransport => {
+                    let dialled = self.switch_with_any_size(&mut target, &current).await;
+                    dialled.map_err(|reason| self.report_failure(&target, reason)).ok()
                 }
-                () = signals.renew.notified() => true,
-                () = signals.switch.notified() => false,
+                DialReason::TestLargePackets => {
+                    self.test_large_packets(&mut target, &current).await
+                }
             };
+            if let Some(next) = next {
+                self.retire(&target.peer, &std::mem::replace(&mut current, next));
+            }
         }
+    }
+
+    async fn dial_until_connected(&self, target: &mut DialTarget) -> TunnelConnection {
+        let mut delay = limits::DIAL_DELAY_MIN;
+        loop {
+            let reason = match self.dial(target).await {
+                Ok(connection) => return connection,
+                Err(reason) => reason,
+            };
+            if matches!(reason, Error::TimedOut(_)) {
+                target.segments = SegmentSize::Small;
+            }
+            self.report_failure(target, reason);
+            // Jitter, so two gateways that lost each other do not redial in lockstep.
+            sleep(delay.mul_f64(rand::rng().random_range(0.5..1.0))).await;
+            delay = (2 * delay).min(limits::DIAL_DELAY_MAX);
+        }
+    }
+
+    fn report_failure(&self, target: &DialTarget, reason: Error) {
+        self.emit(PoolEvent::DialFailed { peer: target.peer.clone(), reason });
+        self.handle_dial_failed(&target.peer);
+    }
+
+    /// A new connection finds a peer that has restarted, and passes a path that has lost its NAT
+    /// mapping, blocks one transport, or drops large packets.
+    async fn replace_stalled(
+        &self,
+        target: &mut DialTarget,
+        stalled: &TunnelConnection,
+    ) -> Option<TunnelConnection> {
+        let mut cautious = target.clone();
+        if stalled.transport() == TransportKind::Tcp {
+            cautious.segments = SegmentSize::Small;
+        }
+        let recovered = async {
+            while stalled.is_closed() || stalled.is_unresponsive() {
+                sleep(limits::TUNNEL_TICK).await;
+            }
+        };
+        let connection = tokio::select! {
+            connection = self.dial_until_connected(&mut cautious) => connection,
+            () = recovered => return None,
+        };
+        *target = cautious;
+        Some(connection)
+    }
+
+    async fn test_large_packets(
+        &self,
+        target: &mut DialTarget,
+        existing: &TunnelConnection,
+    ) -> Option<TunnelConnection> {
+        let full = DialTarget { segments: SegmentSize::Full, ..target.clone() };
+        let dialled = tokio::select! {
+            dialled = self.dial_with(TransportKind::Tcp, &full) => dialled,
+            _ = existing.closed() => return None,
+            () = existing.stalled() => return None,
+        };
+        // On a slow path, a handshake times out whatever its size.
+        let is_fast = existing.stats().round_trip < limits::TRANSPORT_HEAD_START;
+        if dialled.is_ok() || (is_fast && matches!(dialled, Err(Error::TimedOut(_)))) {
+            let paths = &self.endpoint().paths;
+            paths.update(&target.peer, |path, now| path.record_large_packets(dialled.is_ok(), now));
+        }
+        dialled.ok().inspect(|_| *target = full)
     }
 
     /// Dials with the preferred transport, and races the other if the first is slow or fails.
@@ -157,6 +245,21 @@ impl TunnelPool {
         Ok(self.record_connected(target, first, connection))
     }
 
+    /// TCP is not blocked if only its large packets are dropped.
+    async fn switch_with_any_size(
+        &self,
+        target: &mut DialTarget,
+        existing: &TunnelConnection,
+    ) -> Result<TunnelConnection, Error> {
+        let dialled = self.switch_transport(target, existing).await;
+        if existing.transport() == TransportKind::Tcp || !matches!(dialled, Err(Error::TimedOut(_)))
+        {
+            return dialled;
+        }
+        target.segments = SegmentSize::Small;
+        self.switch_transport(target, existing).await
+    }
+
     /// Dials with only the other transport. The existing connection keeps serving meanwhile.
     async fn switch_transport(
         &self,
@@ -167,6 +270,7 @@ impl TunnelPool {
         let dialled = tokio::select! {
             dialled = self.dial_with(transport, target) => dialled,
             lost = existing.closed() => return Err(Error::Handshake(lost)),
+            () = existing.stalled() => return Err(Error::TimedOut(existing.idle_time())),
         };
         match dialled {
             Ok(connection) => Ok(self.record_connected(target, transport, connection)),
@@ -257,7 +361,11 @@ impl TunnelPool {
             TransportKind::Quic => address.address,
             TransportKind::Tcp => address.tcp_address(),
         };
-        let dialled = self.inner.endpoint.dial(transport, address, name.as_str()).await;
+        let dialled = self
+            .inner
+            .endpoint
+            .dial_sized(transport, address, name.as_str(), target.segments)
+            .await;
         self.verify_dialled(peer, dialled)
     }
 
@@ -284,69 +392,10 @@ impl TunnelPool {
         let peers = self.inner.peers.borrow();
         let entries = peers.get(peer).map_or(&[][..], |peer| &peer.connections);
         match entries.iter().find(|entry| entry.connection.id() == connection.id()) {
-            Some(entry) => entry.retire(),
+            Some(entry) if self.may_retire(connection) => entry.retire(),
+            Some(_) => {}
             None => connection.close("replaced"),
         }
-    }
-
-    /// Periodically evaluates each peer's transport and makes its slots switch accordingly.
-    pub(super) async fn run_transport_checks(self) {
-        let mut ticks = interval(limits::TRANSPORT_CHECK_INTERVAL);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        loop {
-            let now = ticks.tick().await.into_std();
-            for peer in self.inner.peers.borrow_mut().values_mut() {
-                peer.evaluate_transport(now);
-            }
-        }
-    }
-}
-
-impl PeerState {
-    /// The transport that a slot should use.
-    fn slot_transport(&self, index: usize) -> TransportKind {
-        if index == 0 { self.preference.probe_transport() } else { self.preference.transport() }
-    }
-
-    /// Evaluates immediately if the handshake shows a short path, because flows that start now may
-    /// be long-lived. A long RTT is not trusted yet; the peer may only have been busy.
-    fn evaluate_if_short(&mut self, now: std::time::Instant) {
-        let is_short = |entry: &PeerConnection| {
-            entry.relay.is_none()
-                && entry.connection.stats().round_trip_min < limits::TRANSPORT_SHORT_PATH
-        };
-        if self.preference.is_undecided() && self.connections.iter().any(is_short) {
-            self.evaluate_transport(now);
-        }
-    }
-
-    fn evaluate_transport(&mut self, now: std::time::Instant) {
-        let preferred = self.preference.transport();
-        let entries = self.connections.iter_mut().filter(|entry| entry.is_direct());
-        let on_preferred = entries.filter(|entry| entry.connection.transport() == preferred);
-        let path = on_preferred.map(PeerConnection::sample_path).reduce(|one, other| PathSample {
-            round_trip: one.round_trip.min(other.round_trip),
-            sent: one.sent + other.sent,
-            lost: one.lost + other.lost,
-        });
-        if let Some(path) = path {
-            self.preference.evaluate(path, now);
-        }
-        for (index, slot) in self.slots.iter().enumerate() {
-            let transport = slot.signals.transport.get();
-            if transport.is_some_and(|transport| transport != self.slot_transport(index)) {
-                slot.signals.switch.notify_one();
-            }
-        }
-    }
-}
-
-impl PeerConnection {
-    /// Samples the path since the previous call.
-    fn sample_path(&mut self) -> PathSample {
-        let stats = self.connection.stats();
-        let packets = (stats.packets_sent, stats.packets_lost);
-        PathSample::since(std::mem::replace(&mut self.sampled_packets, packets), &stats)
     }
 }
 

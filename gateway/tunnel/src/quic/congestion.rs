@@ -2,6 +2,7 @@
 
 use std::any::Any;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use quinn_proto::RttEstimator;
@@ -15,6 +16,16 @@ pub(super) fn acked_packets(connection: &quinn_proto::Connection) -> u64 {
     connection.congestion_state().metrics().ssthresh.unwrap_or_default()
 }
 
+/// Lets the next packet leave although the window is full. `quinn-proto` gives out only copies of a
+/// controller, which therefore share this value.
+pub(super) fn allow_probe(connection: &quinn_proto::Connection) {
+    let copy = connection.congestion_state().clone_box().into_any();
+    if let Some(adapter) = copy.downcast_ref::<CongestionAdapter>() {
+        let window = adapter.in_flight + u64::from(connection.current_mtu()) + 1;
+        adapter.probe_window.store(window, Ordering::Relaxed);
+    }
+}
+
 /// Makes a controller for each path of each connection.
 #[derive(Debug)]
 pub(super) struct CongestionFactory;
@@ -26,6 +37,8 @@ impl ControllerFactory for CongestionFactory {
             initial_window: controller.window(),
             controller,
             acked_packets: 0,
+            in_flight: 0,
+            probe_window: Arc::default(),
         })
     }
 }
@@ -35,10 +48,15 @@ struct CongestionAdapter {
     controller: CongestionController,
     initial_window: u64,
     acked_packets: u64,
+    /// An upper limit, because mere acknowledgements count too.
+    in_flight: u64,
+    /// The least window until the next acknowledgement.
+    probe_window: Arc<AtomicU64>,
 }
 
 impl Controller for CongestionAdapter {
     fn on_sent(&mut self, now: Instant, bytes: u64, _last_packet_number: u64) {
+        self.in_flight += bytes;
         self.controller.on_sent(bytes, now);
     }
 
@@ -61,6 +79,8 @@ impl Controller for CongestionAdapter {
         _app_limited: bool,
         _largest_packet_num_acked: Option<u64>,
     ) {
+        self.in_flight = in_flight;
+        self.probe_window.store(0, Ordering::Relaxed);
         self.controller.on_acks_end(in_flight, now);
     }
 
@@ -86,7 +106,7 @@ impl Controller for CongestionAdapter {
     }
 
     fn window(&self) -> u64 {
-        self.controller.pacing_window()
+        self.controller.pacing_window().max(self.probe_window.load(Ordering::Relaxed))
     }
 
     fn metrics(&self) -> ControllerMetrics {

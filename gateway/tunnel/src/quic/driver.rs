@@ -14,7 +14,7 @@ use std::collections::VecDeque;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use std::{fmt, io};
 
 use bytes::BytesMut;
@@ -22,11 +22,10 @@ use parking_lot::Mutex;
 use quinn_proto::{ConnectionHandle, DatagramEvent, EcnCodepoint, Transmit};
 use rialto_gateway_io::memory::MemoryBudget;
 use rialto_gateway_io::waker::WakerSet;
-use rialto_transport::keep_alive::{CongestedPaths, KeepAliveAction, QuicSample};
-use rialto_transport::memory::PathRtt;
+use rialto_transport::keep_alive::{KeepAlive, KeepAliveAction, KeepAliveSample};
 
 use super::batching::ReceiveBatching;
-use super::congestion::acked_packets;
+use super::congestion::allow_probe;
 use super::deadlines::DeadlineQueue;
 use super::duplicate::{DuplicateQueue, TransmitSize};
 use super::readiness::{SocketEvents, SocketReadiness};
@@ -36,7 +35,7 @@ use super::stray::{ConnectionIdKey, StrayDatagrams};
 use super::stream_window::StreamWindows;
 use super::timer::PreciseTimer;
 use super::windows::QuicWindows;
-use super::{CLOSE_IDLE, CLOSE_NORMAL, QuicOptions, probe_timeout};
+use super::{CLOSE_IDLE, CLOSE_NORMAL, QuicOptions};
 use crate::ConnectionLost;
 use crate::limits;
 
@@ -66,7 +65,7 @@ pub(super) struct ConnectionTable {
     /// The number of live `EndpointHandle`s.
     pub(super) handles: usize,
     budget: MemoryBudget,
-    congested_paths: Arc<Mutex<CongestedPaths>>,
+    outage_max: Duration,
     send_window_bytes: u64,
 }
 
@@ -87,7 +86,7 @@ impl ConnectionTable {
             is_closed: false,
             handles: 0,
             budget: options.budget.clone(),
-            congested_paths: Arc::clone(&options.congested_paths),
+            outage_max: options.outage_max,
             send_window_bytes: options.send_window_bytes,
         }
     }
@@ -101,8 +100,10 @@ impl ConnectionTable {
         now: Instant,
     ) -> Arc<SharedConnection> {
         let windows = QuicWindows::new(&self.budget, self.send_window_bytes, stream_window);
+        let keep_alive = KeepAlive::new(self.outage_max, now);
         let entry =
-            Arc::new(SharedConnection::new(connection, handle, windows, Arc::clone(queue), now));
+            SharedConnection::new(connection, handle, windows, Arc::clone(queue), keep_alive);
+        let entry = Arc::new(entry);
         if self.connections.len() <= handle.0 {
             self.connections.resize(handle.0 + 1, None);
         }
@@ -286,7 +287,7 @@ impl DriverState {
         if now >= self.next_tick {
             self.next_tick = now + limits::TUNNEL_TICK;
             for entry in table.connections() {
-                tick_connection(entry, &table.congested_paths, now);
+                tick_connection(entry, now);
             }
         }
     }
@@ -467,21 +468,19 @@ impl DriverState {
 
 /// Closes the connection if nothing was received for its idle timeout. Otherwise resizes the
 /// windows for the path and the memory budget.
-fn tick_connection(entry: &SharedConnection, congested: &Mutex<CongestedPaths>, now: Instant) {
+fn tick_connection(entry: &SharedConnection, now: Instant) {
     let mut state = entry.lock();
     if !state.is_connected() || state.lost().is_some() {
         return;
     }
     let stats = state.connection.stats();
-    let sample = QuicSample {
-        path: PathRtt { round_trip: stats.path.rtt, round_trip_min: stats.path.min_rtt },
-        probe_timeout: probe_timeout(stats.path.rtt),
-        bytes_received: stats.udp_rx.bytes,
-        pings_sent: stats.frame_tx.ping,
-        packets_acked: acked_packets(&state.connection),
+    let sample = KeepAliveSample {
+        round_trip: stats.path.rtt,
+        received: stats.udp_rx.bytes,
+        replies: state.replies(),
+        is_retransmitting: false,
     };
-    let peer = state.connection.remote_address().ip();
-    let action = state.keep_alive.handle_tick(peer, sample, &mut congested.lock(), now);
+    let action = state.keep_alive.handle_tick(sample, now);
     if action == KeepAliveAction::Close {
         let idle_time = state.keep_alive.idle_time();
         drop(state);
@@ -489,7 +488,10 @@ fn tick_connection(entry: &SharedConnection, congested: &Mutex<CongestedPaths>, 
         return;
     }
     state.ticks += 1;
-    if action == KeepAliveAction::Ping || limits::TUNNEL_RTT_PROBE_TICKS.contains(&state.ticks) {
+    if action == KeepAliveAction::Probe {
+        allow_probe(&state.connection);
+    }
+    if action != KeepAliveAction::Wait || limits::TUNNEL_RTT_PROBE_TICKS.contains(&state.ticks) {
         entry.ping(&mut state);
     }
     state.duplicate_policy.update(stats.path.sent_packets, stats.path.lost_packets);

@@ -4,16 +4,17 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::task::Poll;
+use std::time::Duration;
 
 use parking_lot::Mutex;
+use quinn_proto::TransportConfig;
 use quinn_proto::crypto::rustls::{QuicClientConfig, QuicServerConfig};
-use quinn_proto::{TransportConfig, VarInt};
 
 use super::driver::{ConnectionTable, EndpointShared, QuicDriver};
 use super::options::QuicOptions;
 use super::socket::QuicSocket;
+use super::socket_group::WorkerSocket;
 use super::state::{ConnectionGuard, TransmitQueue};
-use super::steer::WorkerSocket;
 use super::stray::{self, ConnectionIdKey};
 use super::stream_window::{self, StreamWindows};
 use super::{CLOSE_NORMAL, PROTOCOLS, QuicConnection, congestion, to_connection_lost};
@@ -278,7 +279,7 @@ impl QuicIncoming {
                 if let Some(transmit) = error.response {
                     socket.send(&transmit, &response);
                 }
-                Err(to_connection_lost(&error.cause))
+                Err(to_connection_lost(&error.cause, Duration::ZERO))
             }
         }
     }
@@ -309,7 +310,7 @@ fn endpoint_config(options: &QuicOptions, ids: ConnectionIdKey) -> quinn_proto::
 fn transport_config(options: &QuicOptions) -> TransportConfig {
     let mut discovery = quinn_proto::MtuDiscoveryConfig::default();
     discovery.upper_bound(options.mtu_max);
-    let idle = VarInt::from_u32(limits::TUNNEL_IDLE_TIMEOUT_MS).into();
+    let idle = (limits::OUTAGE_BACKSTOP_FACTOR * options.outage_max).try_into().ok();
     let mut transport = TransportConfig::default();
     transport
         .max_concurrent_bidi_streams(limits::QUIC_STREAMS_INITIAL.into())
@@ -318,7 +319,7 @@ fn transport_config(options: &QuicOptions) -> TransportConfig {
         // Raised once the handshake has negotiated the version. It cannot be lowered.
         .receive_window(limits::TUNNEL_V1_CONNECTION_WINDOW_BYTES.into())
         .send_window(options.send_window_bytes)
-        .max_idle_timeout(Some(idle))
+        .max_idle_timeout(idle)
         .keep_alive_interval(Some(limits::TUNNEL_KEEP_ALIVE))
         .initial_rtt(limits::TUNNEL_INITIAL_ROUND_TRIP)
         .mtu_discovery_config(Some(discovery))

@@ -2,13 +2,12 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
-use parking_lot::Mutex;
 use rialto_gateway_io::memory::MemoryBudget;
-use rialto_transport::keep_alive::CongestedPaths;
 
 use super::secret::ResetSecret;
-use super::steer::WorkerSocket;
+use super::socket_group::WorkerSocket;
 use super::stray::StrayDatagrams;
 use crate::TunnelVersion;
 use crate::limits;
@@ -28,8 +27,8 @@ pub struct QuicOptions {
     pub secret: ResetSecret,
     /// The memory budget for the windows of both transports.
     pub budget: MemoryBudget,
-    /// Shared by all workers and both transports.
-    pub congested_paths: Arc<Mutex<CongestedPaths>>,
+    /// How long the flows of an unresponsive connection wait.
+    pub outage_max: Duration,
     /// The newest version of the tunnel protocol that both transports offer.
     pub version_max: TunnelVersion,
 }
@@ -44,7 +43,7 @@ impl QuicOptions {
             stray_datagrams: Arc::default(),
             secret: ResetSecret::random(),
             budget: MemoryBudget::default(),
-            congested_paths: Arc::default(),
+            outage_max: limits::OUTAGE_MAX_DEFAULT,
             version_max: TunnelVersion::default(),
         }
     }

@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use super::endpoint::{self, BindError, DialError, QuicIncoming, TunnelTls};
 use super::options::QuicOptions;
 use super::secret::ResetSecret;
-use super::steer::WorkerSocket;
+use super::socket_group::WorkerSocket;
 use crate::TunnelConnection;
 
 /// A worker's QUIC endpoint.

@@ -11,12 +11,12 @@ use parking_lot::{Mutex, MutexGuard};
 use quinn_proto::coding::Codec;
 use quinn_proto::{ConnectionHandle, Dir, Event, StreamEvent, StreamId, VarInt};
 use rialto_gateway_io::waker::{WakerSet, store_waker};
-use rialto_transport::keep_alive::QuicKeepAlive;
+use rialto_transport::keep_alive::KeepAlive;
 use rustc_hash::FxHashMap;
 
 use super::duplicate::{DuplicatePolicy, PathState, TransmitSize};
 use super::windows::{CREDIT_STREAM_INDEX, QuicWindows};
-use super::{CLOSE_NORMAL, to_connection_lost};
+use super::{CLOSE_NORMAL, congestion, to_connection_lost};
 use crate::ConnectionLost;
 use crate::credit::StreamCredit;
 use crate::limits;
@@ -61,7 +61,7 @@ pub(super) struct QuicState {
     pub(super) handle: ConnectionHandle,
     /// Whether the connection is queued for the driver's next turn.
     pub(super) is_queued: bool,
-    pub(super) keep_alive: QuicKeepAlive,
+    pub(super) keep_alive: KeepAlive,
     /// Ticks since the handshake.
     pub(super) ticks: u64,
     /// How many of the next transmits carry a ping.
@@ -125,13 +125,13 @@ impl SharedConnection {
         handle: ConnectionHandle,
         windows: QuicWindows,
         queue: Arc<TransmitQueue>,
-        now: Instant,
+        keep_alive: KeepAlive,
     ) -> Self {
         let state = QuicState {
             connection,
             handle,
             is_queued: true,
-            keep_alive: QuicKeepAlive::new(now),
+            keep_alive,
             ticks: 0,
             pings_due: 0,
             duplicate_policy: DuplicatePolicy::default(),
@@ -295,6 +295,10 @@ impl QuicState {
         self.lost.as_ref()
     }
 
+    pub(super) fn replies(&self) -> u64 {
+        congestion::acked_packets(&self.connection) + self.stream_replies
+    }
+
     pub(super) fn is_connected(&self) -> bool {
         self.is_connected
     }
@@ -378,7 +382,9 @@ impl QuicState {
                     self.start_credit();
                     self.state_wakers.wake();
                 }
-                Event::ConnectionLost { reason } => self.set_lost(to_connection_lost(&reason)),
+                Event::ConnectionLost { reason } => {
+                    self.set_lost(to_connection_lost(&reason, self.keep_alive.idle_time()))
+                }
                 Event::Stream(event) => self.handle_stream_event(&event),
                 Event::DatagramReceived => self.route_datagrams(),
                 Event::HandshakeDataReady | Event::DatagramsUnblocked => {}

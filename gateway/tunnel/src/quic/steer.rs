@@ -1,54 +1,46 @@
 //! Steers each datagram to its worker. The workers' sockets share the tunnel address with
-//! `SO_REUSEPORT`, and a classic BPF program selects the socket.
+//! `SO_REUSEPORT`, and a classic BPF program selects the socket by the connection ID.
 //!
 //! ```text
-//!   short header, connection ID at byte 1 ───────┐
-//!   long header with an ID of 8 bytes, at byte 6 ┴─> first byte of the ID, modulo the workers
-//!   anything else ─────────────────────────────────> the kernel's hash of both addresses
+//!   8 bytes that end in a socket's number ─> that socket, whichever process reads it
+//!   any other 8 bytes ─────────────────────> the first, modulo the serving process's workers
+//!   another length ────────────────────────> the kernel's hash of both addresses
 //! ```
 //!
-//! Our connection IDs encode the worker's index, so a connection stays with its worker when the
-//! peer's address changes. A client chooses its initial ID itself. An ID of 8 bytes selects a
-//! worker too; the longer ones that `quinn` generates fall back to the hash.
+//! Our connection IDs name their socket, so a connection stays with its worker when the peer's
+//! address changes, and with its process after a reload. A client chooses its initial ID itself.
 //!
 //! **All connections between two addresses must belong to one worker.** Network cards and the
 //! kernel coalesce datagrams between the same two addresses (GRO), regardless of their connection,
 //! and the program sees only the first. So each worker dials from its own port
 //! ([`super::QuicEndpoint`]) and always selects the same worker of a peer.
 
+use std::hash::BuildHasher as _;
 use std::io;
-use std::net::SocketAddr;
-use std::sync::Arc;
+use std::net::UdpSocket;
 
-use crate::limits;
 use nix::libc::{self, sock_filter, sock_fprog};
 use nix::sys::socket::{setsockopt, sockopt};
-use quinn_proto::{ConnectionId, ConnectionIdGenerator, HashedConnectionIdGenerator, InvalidCid};
+use quinn_proto::{ConnectionId, ConnectionIdGenerator, InvalidCid};
+use rustc_hash::FxBuildHasher;
 
-use super::socket::{new_socket, open_socket};
-
-/// Length of the IDs that encode a worker: our own, and the initial IDs with which we dial.
+/// Length of the IDs that select a worker: our own, and the initial IDs with which we dial.
 const ID_BYTES: u8 = 8;
+/// Where an ID has its socket's number. The next release's program must find it there too.
+const SOCKET_OFFSET: u32 = 6;
 
 /// The steering parameters of one worker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Steering {
-    index: u8,
-    count: u8,
+    /// The position of its socket among all on the address.
+    pub(super) socket: u16,
     /// The first byte of this worker's initial IDs. It selects one worker of each peer.
-    dial_prefix: u8,
-}
-
-/// A worker's socket on the tunnel address.
-#[derive(Debug, Clone)]
-pub struct WorkerSocket {
-    pub(super) steering: Steering,
-    socket: Arc<std::net::UdpSocket>,
+    pub(super) dial_prefix: u8,
 }
 
 impl Steering {
     pub(super) fn single(dial_prefix: u8) -> Self {
-        Self { index: 0, count: 1, dial_prefix }
+        Self { socket: 0, dial_prefix }
     }
 
     /// The initial destination connection ID (RFC 9000 7.2: at least 8 bytes, unpredictable).
@@ -59,137 +51,84 @@ impl Steering {
     }
 }
 
-impl WorkerSocket {
-    /// Binds a socket that no other worker shares.
-    pub(super) fn bind_exclusive(address: SocketAddr) -> io::Result<Self> {
-        let socket = Arc::new(open_socket(address)?);
-        Ok(Self { steering: Steering::single(rand::random()), socket })
-    }
-
-    /// Binds the worker's private port for dialling. Returns `None` if it is the only worker.
-    pub(super) fn bind_dialer(&self) -> io::Result<Option<Self>> {
-        if self.steering.count == 1 {
-            return Ok(None);
-        }
-        let address = SocketAddr::new(self.local_address()?.ip(), 0);
-        let socket = Arc::new(open_socket(address)?);
-        Ok(Some(Self { steering: Steering::single(self.steering.dial_prefix), socket }))
-    }
-
-    pub fn local_address(&self) -> io::Result<SocketAddr> {
-        self.socket.local_addr()
-    }
-
-    pub(super) fn clone_socket(&self) -> io::Result<std::net::UdpSocket> {
-        self.socket.try_clone()
-    }
-
-    /// How many connections this worker keeps to each peer gateway.
-    pub(super) fn connections_per_peer(&self) -> usize {
-        let share = limits::PEER_CONNECTIONS_TOTAL / usize::from(self.steering.count);
-        share.clamp(1, limits::PEER_CONNECTIONS)
-    }
-}
-
-/// Binds one socket per worker to the same address. Keep a clone of each until the last worker has
-/// exited, because the kernel renumbers the sockets when one is closed.
-pub fn bind_worker_sockets(address: SocketAddr, workers: usize) -> io::Result<Vec<WorkerSocket>> {
-    let count = u8::try_from(workers).map_err(|_| io::ErrorKind::InvalidInput)?;
-    if count <= 1 {
-        return Ok(vec![WorkerSocket::bind_exclusive(address)?]);
-    }
-    // Bind before setting `SO_REUSEPORT`, so a second gateway on the same address fails.
-    let first = open_socket(address)?;
-    let address = first.local_addr()?;
-    socket2::SockRef::from(&first).set_reuse_port(true)?;
-    let join = |_| {
-        let socket = new_socket(address)?;
-        socket.set_reuse_port(true)?;
-        socket.bind(&address.into())?;
-        Ok(socket.into())
-    };
-    let sockets: Vec<std::net::UdpSocket> =
-        std::iter::once(Ok(first)).chain((1..count).map(join)).collect::<io::Result<_>>()?;
-    attach_bpf_program(&sockets[0], count)?;
-    let first_prefix: u8 = rand::random();
-    let worker_socket = |(index, socket)| {
-        let steering = Steering { index, count, dial_prefix: first_prefix.wrapping_add(index) };
-        WorkerSocket { steering, socket: Arc::new(socket) }
-    };
-    Ok((0..count).zip(sockets).map(worker_socket).collect())
-}
-
-fn attach_bpf_program(socket: &std::net::UdpSocket, workers: u8) -> io::Result<()> {
-    let mut program = bpf_program(workers);
-    let length = u16::try_from(program.len()).expect("ten instructions");
+/// Sends new connections to the `serving` ones of all `sockets` on the address.
+pub(super) fn attach_program(member: &UdpSocket, sockets: u16, serving: &[u16]) -> io::Result<()> {
+    let mut program = bpf_program(sockets, serving);
+    let length = u16::try_from(program.len()).map_err(io::Error::other)?;
     let program = sock_fprog { len: length, filter: program.as_mut_ptr() };
-    Ok(setsockopt(socket, sockopt::AttachReusePortCbpf, &program)?)
+    Ok(setsockopt(member, sockopt::AttachReusePortCbpf, &program)?)
 }
 
 /// The steering rule from the module documentation. The kernel runs it on each UDP payload.
-fn bpf_program(workers: u8) -> [sock_filter; 10] {
+fn bpf_program(sockets: u16, serving: &[u16]) -> Vec<sock_filter> {
+    use libc::{
+        BPF_A, BPF_ABS, BPF_ALU, BPF_B, BPF_H, BPF_IMM, BPF_IND, BPF_JEQ, BPF_JGE, BPF_JMP,
+        BPF_JSET, BPF_LD, BPF_LDX, BPF_MOD, BPF_RET,
+    };
     /// No socket has this number; the kernel then chooses by its hash.
     const NONE: u32 = u32::MAX;
-    let load = libc::BPF_LD | libc::BPF_B | libc::BPF_ABS;
-    let step = |code: u32, k: u32, jt: u8, jf: u8| {
+    let jump = |code: u32, k: u32, jt: u8, jf: u8| {
         let code = u16::try_from(code).expect("codes have 16 bits");
         sock_filter { code, jt, jf, k }
     };
-    [
-        step(load, 0, 0, 0),
-        // RFC 9000 17.2, 17.3: the highest bit tells the long header from the short one.
-        step(libc::BPF_JMP | libc::BPF_JSET | libc::BPF_K, 0x80, 2, 0),
-        step(load, 1, 0, 0),
-        step(libc::BPF_JMP | libc::BPF_JA, 3, 0, 0),
-        step(load, 5, 0, 0),
-        step(libc::BPF_JMP | libc::BPF_JEQ | libc::BPF_K, ID_BYTES.into(), 0, 3),
-        step(load, 6, 0, 0),
-        step(libc::BPF_ALU | libc::BPF_MOD | libc::BPF_K, workers.into(), 0, 0),
-        step(libc::BPF_RET | libc::BPF_A, 0, 0, 0),
-        step(libc::BPF_RET | libc::BPF_K, NONE, 0, 0),
-    ]
+    let step = |code, k| jump(code, k, 0, 0);
+    let workers = u32::try_from(serving.len()).expect("few workers");
+    let mut program = vec![
+        // RFC 9000 17.2, 17.3: the ID is at byte 1, or at byte 6 if the highest bit is set.
+        step(BPF_LDX | BPF_IMM, 1),
+        step(BPF_LD | BPF_B | BPF_ABS, 0),
+        jump(BPF_JMP | BPF_JSET, 0x80, 0, 4),
+        step(BPF_LDX | BPF_IMM, 6),
+        step(BPF_LD | BPF_B | BPF_ABS, 5),
+        jump(BPF_JMP | BPF_JEQ, ID_BYTES.into(), 1, 0),
+        // The hash could select the socket of a replaced process.
+        step(BPF_RET, if workers == u32::from(sockets) { NONE } else { serving[0].into() }),
+        step(BPF_LD | BPF_H | BPF_IND, SOCKET_OFFSET),
+        jump(BPF_JMP | BPF_JGE, sockets.into(), 1, 0),
+        step(BPF_RET | BPF_A, 0),
+        step(BPF_LD | BPF_B | BPF_IND, 0),
+        step(BPF_ALU | BPF_MOD, workers),
+    ];
+    for (worker, socket) in (0..).zip(serving) {
+        program.extend([jump(BPF_JMP | BPF_JEQ, worker, 0, 1), step(BPF_RET, (*socket).into())]);
+    }
+    program.push(step(BPF_RET, NONE));
+    program
 }
 
-/// Generates connection IDs that can be validated and that encode the worker's index.
+/// Generates connection IDs of three random bytes, three of a keyed checksum, and the socket.
 pub(super) struct WorkerIdGenerator {
-    ids: HashedConnectionIdGenerator,
-    steering: Steering,
+    key: u64,
+    socket: u16,
 }
 
 impl WorkerIdGenerator {
     pub(super) fn new(key: u64, steering: Steering) -> Self {
-        Self { ids: HashedConnectionIdGenerator::from_key(key), steering }
+        Self { key, socket: steering.socket }
+    }
+
+    fn id_for(&self, nonce: [u8; 3]) -> ConnectionId {
+        let checksum = FxBuildHasher.hash_one((self.key, nonce)).to_le_bytes();
+        ConnectionId::new(&[&nonce[..], &checksum[..3], &self.socket.to_be_bytes()].concat())
     }
 }
 
 impl ConnectionIdGenerator for WorkerIdGenerator {
     fn generate_cid(&mut self) -> ConnectionId {
-        // Rejection sampling: on average, one attempt per worker.
-        loop {
-            let id = self.ids.generate_cid();
-            if id[0] % self.steering.count == self.steering.index {
-                return id;
-            }
-        }
+        self.id_for(rand::random())
     }
 
-    /// Workers share the stateless reset key, so none may respond for another's connection (RFC
-    /// 9000 21.11). A coalesced datagram can reach the wrong worker.
+    /// Workers and processes share the stateless reset key, so none may respond for another's
+    /// connection (RFC 9000 21.11). A coalesced datagram can reach the wrong one.
     fn validate(&self, id: &ConnectionId) -> Result<(), InvalidCid> {
-        if id.first().is_none_or(|first| first % self.steering.count != self.steering.index) {
-            return Err(InvalidCid);
-        }
-        self.ids.validate(id)
+        id.first_chunk().filter(|nonce| self.id_for(**nonce) == *id).map(drop).ok_or(InvalidCid)
     }
 
     fn cid_len(&self) -> usize {
-        self.ids.cid_len()
+        ID_BYTES.into()
     }
 
     fn cid_lifetime(&self) -> Option<std::time::Duration> {
-        self.ids.cid_lifetime()
+        None
     }
 }
-
-#[cfg(test)]
-mod tests;

@@ -9,6 +9,7 @@ use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric as _};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 use quinn_proto::{ConnectionId, ConnectionIdGenerator};
+use rialto_wire::limits::TUNNEL_PROBE_VERSION;
 
 use super::steer::{Steering, WorkerIdGenerator};
 
@@ -126,7 +127,8 @@ fn classify(datagram: &[u8], ids: &dyn ConnectionIdGenerator) -> Option<StrayRea
         return Some(StrayReason::NotQuic);
     };
     if header[1..5] != VERSION.to_be_bytes() {
-        return Some(StrayReason::Version);
+        return (header[1..5] != TUNNEL_PROBE_VERSION.to_be_bytes())
+            .then_some(StrayReason::Version);
     }
     let Some(id) = rest.get(..usize::from(header[5])) else {
         return Some(StrayReason::NotQuic);

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
 use quinn_proto::coding::Codec;
@@ -33,8 +32,8 @@ impl QuicSendStream {
         VarInt::from(self.id).into_inner()
     }
 
-    pub(crate) fn round_trip(&self) -> Duration {
-        self.connection.round_trip()
+    pub(crate) fn connection(&self) -> &Arc<QuicConnection> {
+        &self.connection
     }
 
     pub(crate) fn poll_write_chunks(

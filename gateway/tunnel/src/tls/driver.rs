@@ -4,13 +4,13 @@
 use std::cell::RefCell;
 use std::future::poll_fn;
 use std::io;
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
-use parking_lot::Mutex;
 use rialto_gateway_io::socket::TcpStats;
-use rialto_transport::keep_alive::{CongestedPaths, KeepAliveAction, TcpKeepAlive};
+use rialto_transport::keep_alive::{KeepAlive, KeepAliveAction, KeepAliveSample};
+use rialto_transport::limits::OUTAGE_PROBE_INTERVAL;
 use rialto_transport::send_queue::SendQueueLimit;
 use tokio::time::{Instant, Interval, MissedTickBehavior, timeout};
 
@@ -58,8 +58,11 @@ pub(super) struct TlsDriver {
     send_limit: SendQueueLimit,
     shared: Arc<TlsShared>,
     ticks: Interval,
-    keep_alive: TcpKeepAlive,
-    congested_paths: Arc<Mutex<CongestedPaths>>,
+    keep_alive: KeepAlive,
+    reads: u64,
+    /// Ticks since something was last sent.
+    quiet_ticks: u32,
+    backoff_max: Duration,
 }
 
 impl TlsDriver {
@@ -67,12 +70,13 @@ impl TlsDriver {
         socket: TlsSocket,
         session: TlsSession,
         shared: Arc<TlsShared>,
-        peer: IpAddr,
-        congested_paths: Arc<Mutex<CongestedPaths>>,
+        outage_max: Duration,
     ) -> Self {
         let mut ticks = tokio::time::interval(limits::TUNNEL_TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let keep_alive = TcpKeepAlive::new(peer, Instant::now().into_std());
+        // A timer that keeps doubling expires at most as long after an outage as that has lasted.
+        let factor = if socket.limit_backoff(OUTAGE_PROBE_INTERVAL) { 1 } else { 2 };
+        let keep_alive = KeepAlive::new(factor * outage_max, Instant::now().into_std());
         let (decoder, record) = Default::default();
         Self {
             socket,
@@ -83,7 +87,9 @@ impl TlsDriver {
             shared,
             ticks,
             keep_alive,
-            congested_paths,
+            reads: 0,
+            quiet_ticks: 0,
+            backoff_max: OUTAGE_PROBE_INTERVAL,
         }
     }
 
@@ -158,7 +164,7 @@ impl TlsDriver {
             if count == 0 {
                 return Err(DriverError::Io(io::ErrorKind::UnexpectedEof.into()));
             }
-            self.keep_alive.handle_received();
+            self.reads += 1;
             left = left.saturating_sub(count);
             if left == 0 {
                 // Yield to the other tasks on this thread.
@@ -177,7 +183,7 @@ impl TlsDriver {
                     && mux.fill_record(&mut self.record)
                 {
                     self.session.write(&self.record)?;
-                    self.keep_alive.handle_sent();
+                    self.quiet_ticks = 0;
                 }
             }
             // The flush also sends `rustls`' own records.
@@ -197,20 +203,39 @@ impl TlsDriver {
         while let Poll::Ready(now) = self.ticks.poll_tick(context) {
             let stats = self.shared.update_stats(&self.socket);
             self.adjust_send_limit(&stats);
-            let action = self.keep_alive.handle_tick(
-                stats.sample(),
-                &mut self.congested_paths.lock(),
-                now.into_std(),
-            );
+            self.adjust_backoff(stats.round_trip);
+            // A pong may wait behind data, so the acknowledgements of the kernel count too.
+            let sample = KeepAliveSample {
+                round_trip: stats.round_trip,
+                received: self.reads,
+                replies: self.shared.mux().replies() + stats.bytes_acked,
+                is_retransmitting: stats.timeouts > 0,
+            };
+            let action = self.keep_alive.handle_tick(sample, now.into_std());
+            // A side also pings while it only receives. The sender's own pings wait behind its
+            // data, which can take seconds on a slow link, and it would hear nothing in that time.
+            self.quiet_ticks += 1;
+            let is_quiet = self.quiet_ticks * limits::TUNNEL_TICK >= limits::TUNNEL_KEEP_ALIVE;
             let idle_time = self.keep_alive.idle_time();
             self.shared.set_idle_time(idle_time);
             match action {
-                KeepAliveAction::Wait => {}
-                KeepAliveAction::Ping => self.shared.mux().ping(),
+                KeepAliveAction::Wait if !is_quiet || idle_time >= limits::PEER_SILENCE_MIN => {}
+                KeepAliveAction::Wait | KeepAliveAction::Ping | KeepAliveAction::Probe => {
+                    self.quiet_ticks = 0;
+                    self.shared.mux().ping();
+                }
                 KeepAliveAction::Close => return Some(ConnectionLost::IdleTimeout(idle_time)),
             }
         }
         None
+    }
+
+    /// On a slow path, an earlier retransmission would only add to the queue.
+    fn adjust_backoff(&mut self, round_trip: Duration) {
+        let wanted = OUTAGE_PROBE_INTERVAL + Duration::from_secs((4 * round_trip).as_secs());
+        if std::mem::replace(&mut self.backoff_max, wanted) != wanted {
+            self.socket.limit_backoff(wanted);
+        }
     }
 
     fn adjust_send_limit(&mut self, stats: &TcpStats) {

@@ -3,11 +3,12 @@
 use std::io;
 use std::net::{Shutdown, SocketAddr};
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use rialto_gateway_io::memory::MemoryBudget;
-use rialto_transport::keep_alive::CongestedPaths;
 use rialto_wire::proxy::HttpProxy;
+use rialto_wire::transport::connect_with_small_segments;
 use rustls::pki_types::ServerName;
 use socket2::{Domain, Protocol, SockRef, Socket, Type};
 use tokio::net::{TcpListener, TcpStream};
@@ -24,6 +25,13 @@ use crate::{ByTransport, ConnectionLost, TunnelConnection, TunnelVersion};
 const PROTOCOLS: AlpnProtocols =
     AlpnProtocols([(TunnelVersion::V2, b"rialto-tcp/2"), (TunnelVersion::V1, b"rialto-tcp/1")]);
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SegmentSize {
+    Full,
+    /// For a path that may drop large packets.
+    Small,
+}
+
 /// The TCP listener and its connections.
 #[derive(Debug)]
 pub struct TlsEndpoint {
@@ -38,7 +46,7 @@ pub struct TlsEndpoint {
 pub struct TlsContext {
     tls: TunnelTls,
     budget: MemoryBudget,
-    pub(super) congested_paths: Arc<Mutex<CongestedPaths>>,
+    pub(super) outage_max: Duration,
     pub(super) drivers: TaskTracker,
     connections: Arc<Mutex<Vec<Weak<TlsConnection>>>>,
     #[cfg(any(test, feature = "testing"))]
@@ -64,9 +72,13 @@ impl TlsEndpoint {
         &self,
         address: SocketAddr,
         server_name: &str,
+        segments: SegmentSize,
     ) -> Result<TunnelConnection, DialError> {
         let socket = match self.proxy {
             Some(proxy) => proxy.connect(&address.to_string()).await.map(TlsSocket::Proxied),
+            None if segments == SegmentSize::Small => {
+                connect_with_small_segments(address).await.map(TlsSocket::Direct)
+            }
             None => TcpStream::connect(address).await.map(TlsSocket::Direct),
         };
         let socket =
@@ -88,6 +100,10 @@ impl TlsEndpoint {
             match accepted {
                 Ok((socket, address)) => {
                     return TlsIncoming::new(TlsSocket::Direct(socket), address, &self.common);
+                }
+                // Another worker has shut the listener down.
+                Err(error) if error.kind() == std::io::ErrorKind::InvalidInput => {
+                    self.stop_accepting()
                 }
                 Err(error) => {
                     tracing::warn!(%error, "cannot accept a peer; check the file descriptor limit");
@@ -151,7 +167,7 @@ impl TlsContext {
         Self {
             tls: tls.with_protocols(PROTOCOLS.up_to(options.version_max)),
             budget: options.budget.clone(),
-            congested_paths: Arc::clone(&options.congested_paths),
+            outage_max: options.outage_max,
             drivers: TaskTracker::new(),
             connections: Arc::default(),
             #[cfg(any(test, feature = "testing"))]
@@ -192,7 +208,7 @@ impl TlsContext {
         tls: rustls::Connection,
     ) -> Result<TunnelConnection, ConnectionLost> {
         let failed = |error: io::Error| ConnectionLost::Transport(error.to_string());
-        socket.configure().map_err(failed)?;
+        socket.configure(self.outage_max).map_err(failed)?;
         let mut session = TlsSession::new(tls);
         session.handshake(&mut socket).await.map_err(failed)?;
         let version = session.tls().alpn_protocol().and_then(|name| PROTOCOLS.version_of(name));

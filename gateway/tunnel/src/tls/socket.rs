@@ -4,9 +4,10 @@ use std::io::{self, IoSlice};
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
-use rialto_gateway_io::socket::{TcpStats, poll_send_slices, reset_on_drop};
+use rialto_gateway_io::socket::{TcpStats, limit_backoff, poll_send_slices, reset_on_drop};
 use rialto_transport::send_queue::SendQueueLimit;
 use socket2::SockRef;
 use tokio::io::{AsyncRead as _, ReadBuf};
@@ -39,10 +40,23 @@ impl TlsSocket {
         }
     }
 
-    pub fn configure(&self) -> io::Result<()> {
+    pub fn configure(&self, outage_max: Duration) -> io::Result<()> {
         let Some(stream) = self.tcp() else { return Ok(()) };
         stream.set_nodelay(true)?;
+        // With a limited backoff, the kernel would use up its retransmissions during an outage.
+        SockRef::from(stream)
+            .set_tcp_user_timeout(Some(limits::OUTAGE_BACKSTOP_FACTOR * outage_max))?;
         self.limit_unsent(SendQueueLimit::MAX)
+    }
+
+    /// Makes the kernel retransmit at least this often, and returns whether that is possible.
+    pub(super) fn limit_backoff(&self, time_max: Duration) -> bool {
+        match self {
+            Self::Direct(stream) => limit_backoff(stream, time_max).is_ok(),
+            Self::Proxied(_) => false,
+            // The connections to the relay recover by themselves.
+            Self::Relayed(_) => true,
+        }
     }
 
     /// Limits the data that waits in the kernel (`TCP_NOTSENT_LOWAT`).
@@ -61,13 +75,7 @@ impl TlsSocket {
             Self::Direct(stream) | Self::Proxied(stream) => TcpStats::from_socket(stream),
             Self::Relayed(stream) => {
                 let round_trip = stream.send.round_trip();
-                let rto = limits::TLS_RELAYED_RTO_MIN;
-                Some(TcpStats {
-                    round_trip,
-                    round_trip_min: round_trip,
-                    rto,
-                    ..TcpStats::default()
-                })
+                Some(TcpStats { round_trip, round_trip_min: round_trip, ..TcpStats::default() })
             }
         }
     }

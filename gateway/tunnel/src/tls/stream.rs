@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use std::time::Duration;
 
 use bytes::Bytes;
 use rialto_transport::memory::ReceiveWindow;
@@ -26,8 +25,8 @@ impl TlsSendStream {
         self.id.into()
     }
 
-    pub(crate) fn round_trip(&self) -> Duration {
-        self.connection.round_trip()
+    pub(crate) fn connection(&self) -> &Arc<TlsConnection> {
+        &self.connection
     }
 
     pub(crate) fn poll_write_chunks(

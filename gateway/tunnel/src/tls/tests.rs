@@ -64,7 +64,7 @@ async fn path_statistics_are_read_from_the_kernel() {
     assert!(facts.round_trip_min > Duration::ZERO && facts.round_trip_min <= facts.round_trip);
     assert!(facts.rto >= Duration::from_millis(100), "{facts:?}");
     assert!(facts.segments_sent > 0 && facts.segments_retransmitted <= facts.segments_sent);
-    let received = TcpStats::from_socket(&inbound).expect("known").data_segments_received;
-    assert_eq!((facts.data_segments_received, received), (0, 1));
+    let received = TcpStats::from_socket(&inbound).expect("known").bytes_received;
+    assert_eq!((facts.bytes_received, received), (0, 1));
     assert!(facts.mtu > 500, "{facts:?}");
 }

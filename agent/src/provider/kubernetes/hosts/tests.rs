@@ -20,15 +20,28 @@ fn an_address_is_retained_while_the_name_resolves_to_it() {
 
 #[tokio::test]
 async fn a_name_is_resolved_on_demand_and_reported_once() {
-    let (want, wanted) = watch::channel(BTreeSet::new());
+    let (want, wanted) = watch::channel(WantedHosts::new());
     let (updates, mut reported) = mpsc::channel(4);
     let resolving = tokio::spawn(resolve(wanted, updates));
-    want.send_replace(BTreeSet::from(["localhost".into()]));
+    want.send_replace(WantedHosts::from([("localhost".into(), 0)]));
     let Some(CacheUpdate::Hosts(hosts)) = reported.recv().await else { panic!("hosts are told") };
     assert!(hosts["localhost"].is_loopback(), "{hosts:?}");
-    want.send_replace(BTreeSet::new());
+    want.send_replace(WantedHosts::new());
     let Some(CacheUpdate::Hosts(hosts)) = reported.recv().await else { panic!("hosts are told") };
     assert!(hosts.is_empty(), "{hosts:?}");
     drop(want);
     resolving.await.expect("it ends with who wants");
+}
+
+#[tokio::test]
+async fn an_address_that_responds_is_preferred_to_a_lower_one() {
+    let [dead, alive] = [1, 2].map(|last| IpAddr::from([127, 0, 0, last]));
+    let gateway = UdpSocket::bind((alive, 0)).await.expect("binds");
+    let port = gateway.local_addr().expect("bound").port();
+    let respond = async {
+        let (_, agent) = gateway.recv_from(&mut [0; 1]).await.expect("a probe");
+        gateway.send_to(b"versions", agent).await.expect("responds");
+    };
+    let (found, ()) = tokio::join!(responding([dead, alive].into(), port), respond);
+    assert_eq!(pick_address(Some(dead), &found), Some(alive));
 }

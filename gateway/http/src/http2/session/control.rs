@@ -120,6 +120,7 @@ impl Http2Session {
         if frame.has(flag::ACK) {
             frame.fixed::<0>()?;
             self.awaits_settings_ack = false;
+            self.round_trip = self.measured_since.take().map(|it| it.elapsed()).or(self.round_trip);
             return Ok(());
         }
         let (settings, []) = frame.payload.as_chunks::<6>() else { return Err(frame::WRONG_SIZE) };

@@ -1,8 +1,10 @@
 //! The receiving half of a stream: a message in the neutral form that waits for its reader.
 
 use std::task::{Poll, Waker};
+use std::time::Duration;
 
 use bytes::Bytes;
+use rialto_gateway_io::clock;
 use rialto_gateway_io::memory::{MemoryBudget, Reservation};
 use rialto_gateway_io::waker::wake;
 
@@ -11,6 +13,7 @@ use crate::frames::FrameEncoder;
 use crate::head::neutral::Flags;
 use crate::http2::decode::{self, HeaderBlock};
 use crate::http2::error::{ErrorCode, StreamFailure, Violation};
+use crate::http2::window::ExtraWindow;
 use crate::limits;
 
 const WRONG_LENGTH: Violation = Violation::protocol("the body does not match its content-length");
@@ -31,6 +34,7 @@ pub(super) struct Inbox {
     reservation: Option<Reservation>,
     /// The part of `window_used` that has been forwarded.
     forwarded: usize,
+    extra_window: Option<Box<ExtraWindow>>,
     pub(super) reader: Option<Waker>,
 }
 
@@ -82,6 +86,7 @@ impl Inbox {
             window_used: 0,
             reservation: None,
             forwarded: 0,
+            extra_window: None,
             reader: None,
         }
     }
@@ -150,14 +155,43 @@ impl Inbox {
         budget: &MemoryBudget,
     ) -> Result<(), Violation> {
         self.window_used += bytes;
-        if self.window_used > window as usize {
+        if self.window_used > window as usize + self.extra_bytes() {
             return Err(ErrorCode::FLOW_CONTROL_ERROR.because("data exceeds the stream's window"));
         }
-        let held = self.window_used - self.forwarded;
+        let held = self.uncovered_bytes();
         if held > limits::READ_COPIED_BYTES_MAX {
             self.reservation.get_or_insert_with(|| budget.reserve(0)).resize(held);
         }
         Ok(())
+    }
+
+    fn extra_bytes(&self) -> usize {
+        self.extra_window.as_ref().map_or(0, |extra| extra.bytes())
+    }
+
+    /// The data that has not been forwarded, and for which the extra window has not paid.
+    fn uncovered_bytes(&self) -> usize {
+        (self.window_used - self.forwarded).saturating_sub(self.extra_bytes())
+    }
+
+    /// Whether the peer has more to send than the window allows.
+    pub(super) fn is_full(&self, window: u32) -> bool {
+        self.window_used >= window as usize && !self.has_ended()
+    }
+
+    /// Adjusts the increment of a WINDOW_UPDATE to a path with this round trip.
+    pub(super) fn fit_to_path(
+        &mut self,
+        increment: u32,
+        round_trip: Duration,
+        budget: &MemoryBudget,
+    ) -> u32 {
+        let now = clock::coarse();
+        self.reservation.get_or_insert_with(|| budget.reserve(0));
+        let extra =
+            self.extra_window.get_or_insert_with(|| Box::new(ExtraWindow::new(budget, now)));
+        let length_left = self.length_left.map(|left| left.saturating_add(self.window_used as u64));
+        extra.update(increment as usize, length_left, round_trip, now) as u32
     }
 
     pub(super) fn push_data(&mut self, data: &[u8], ends_stream: bool) -> Result<(), Violation> {
@@ -210,6 +244,10 @@ impl Inbox {
         }
         match (self.queue.pop(), self.expected) {
             (Some(chunk), _) => {
+                // The reader may never come back, and the response may take long.
+                if self.has_ended() && self.queue.queued_bytes() == 0 {
+                    self.extra_window = None;
+                }
                 out.push(chunk);
                 Poll::Ready(Ok(true))
             }
@@ -228,8 +266,12 @@ impl Inbox {
     /// WINDOW_UPDATE once it reaches `threshold`.
     pub(super) fn take_window_update(&mut self, threshold: u32) -> Option<u32> {
         self.forwarded = self.window_used.saturating_sub(self.queue.queued_bytes());
+        if self.has_ended() {
+            self.extra_window = None;
+        }
+        let held = self.uncovered_bytes();
         if let Some(reservation) = &mut self.reservation {
-            reservation.resize(self.window_used - self.forwarded);
+            reservation.resize(held);
         }
         if self.forwarded < threshold as usize || self.has_ended() {
             return None;

@@ -101,6 +101,11 @@ impl Http2Session {
         let delivered = inbox
             .charge(frame.payload.len(), self.config.stream_window_bytes, &self.budget)
             .and_then(|()| inbox.push_data(data, frame.has(flag::END_STREAM)));
+        if inbox.is_full(self.stream_window.bytes())
+            && !std::mem::replace(&mut self.streams[key].has_filled_window, true)
+        {
+            self.full_streams += 1;
+        }
         self.after_delivery(key, delivered)
     }
 

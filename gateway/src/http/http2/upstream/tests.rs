@@ -17,8 +17,9 @@ async fn requests_to_a_dead_host_fail_with_its_connection() {
         (h2::server::handshake(stream).await.expect("HTTP/2"), kernel)
     };
     let connections = Http2Pool::default();
+    let key = UpstreamKey { endpoint, caller: 0, is_exclusive: false };
     let client =
-        async { connections.dial(endpoint, TcpStream::connect(endpoint)).await.expect("HTTP/2") };
+        async { connections.dial(key, TcpStream::connect(endpoint)).await.expect("HTTP/2") };
     let test = async {
         let ((_server, kernel), slot) = tokio::join!(server, client);
         // From here on the server's kernel drops all packets of this connection and sends no
@@ -37,7 +38,7 @@ async fn requests_to_a_dead_host_fail_with_its_connection() {
             () = stream.failed() => {}
             () = sweep => {}
         }
-        assert!(connections.checkout(endpoint).is_none());
+        assert!(connections.checkout(key).is_none());
     };
     LocalSet::new().run_until(test).await;
 }

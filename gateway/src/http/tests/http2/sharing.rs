@@ -115,3 +115,22 @@ async fn calls_continue_both_ways_while_the_memory_budget_resizes_windows() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn an_upload_or_large_headers_get_a_connection_of_their_own() {
+    local(async {
+        let (origin, connections) = watching().await;
+        let world = world(AppProtocol::Http2, "east", &[origin]).await;
+        let caller = Caller::of(&world).await;
+        let (mut upload, mut large) = (grpc("/upload"), grpc("/large"));
+        upload.headers_mut().remove("content-type");
+        large.headers_mut().insert("cookie", "c".repeat(9_000).parse().expect("a value"));
+        let mut open = Vec::new();
+        for (request, expected) in [(grpc("/a"), 1), (upload, 2), (large, 3), (grpc("/b"), 3)] {
+            let (response, stream) = caller.begin(request).await;
+            open.push((response.await.expect("a head"), stream));
+            assert_eq!(connections.get(), expected);
+        }
+    })
+    .await;
+}

@@ -1,6 +1,4 @@
-//! A peer that stops responding behind a congested path.
-
-use std::net::Ipv4Addr;
+//! A peer that stops responding.
 
 use super::*;
 
@@ -9,18 +7,11 @@ async fn new_flows_avoid_an_unresponsive_peer_while_its_connections_stay_open() 
     for transport in TRANSPORTS {
         let test = async {
             let authority = Authority::new();
-            let listen = (Ipv4Addr::LOCALHOST, 0).into();
-            let options =
-                TunnelOptions { transports: transport.into(), ..TunnelOptions::new(listen) };
-            let bound = TunnelEndpoint::bind(&options, &authority.tls("a.east.rialto"));
-            let mut east =
-                Gateway::start_on(bound.expect("binds"), peer("east", "a"), |_| true, None);
+            let mut east = Gateway::start(transport, &authority, "east", "a");
             let west = Gateway::start(transport, &authority, "west", "b");
             east.dial(&west);
             east.up(2).await;
 
-            let now = Instant::now().into_std();
-            options.quic.congested_paths.lock().record(west.address().ip(), now);
             west.pool.endpoint().freeze();
             until("the peer is avoided", || east.pool.suspects().contains(&west.id)).await;
             assert_eq!(east.pool.connections().len(), 2, "{transport}");
@@ -28,4 +19,21 @@ async fn new_flows_avoid_an_unresponsive_peer_while_its_connections_stay_open() 
         };
         LocalSet::new().run_until(test).await;
     }
+}
+
+#[tokio::test]
+async fn a_peer_is_given_up_early_if_another_gateway_of_its_cluster_responds() {
+    let test = async {
+        let authority = Authority::new();
+        let [mut east, silent, alive] = [("east", "a"), ("west", "b"), ("west", "c")]
+            .map(|(cluster, id)| Gateway::start(TransportKind::Quic, &authority, cluster, id));
+        silent.dial(&east);
+        alive.dial(&east);
+        east.up(4).await;
+        let flow = east.pool.open(&silent.id).await.expect("opens");
+        silent.pool.endpoint().freeze();
+        assert_eq!(flow.connection.closed().await, ConnectionLost::ClosedLocally);
+        assert!(east.pool.is_connected(&alive.id));
+    };
+    LocalSet::new().run_until(test).await;
 }

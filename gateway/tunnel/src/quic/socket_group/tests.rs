@@ -1,7 +1,10 @@
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, UdpSocket};
 
+use quinn_proto::ConnectionIdGenerator as _;
+
 use super::*;
+use crate::quic::steer::WorkerIdGenerator;
 
 const WORKERS: u8 = 3;
 
@@ -47,19 +50,33 @@ fn another_socket_group_cannot_bind_the_same_address() {
 }
 
 #[test]
-fn connection_ids_encode_their_worker_index_and_validate() {
-    for index in 0..WORKERS {
-        let lane = Steering { index, count: WORKERS, dial_prefix: 7 };
-        let mut ids = WorkerIdGenerator::new(1, lane);
-        for _ in 0..100 {
-            let id = ids.generate_cid();
-            assert_eq!((id.len(), id[0] % WORKERS), (usize::from(ID_BYTES), index));
-            ids.validate(&id).expect("ours");
+fn after_a_reload_connections_stay_with_their_process_and_new_ones_reach_the_new_process() {
+    for (before, after) in [(1, 1), (1, 3), (3, 2)] {
+        let old = bind_worker_sockets((Ipv4Addr::LOCALHOST, 0).into(), before).expect("binds");
+        let new = reload(&old[0], after);
+        let group = Group { sockets: [old, new.clone()].concat(), client: client() };
+        let initial = long(0, &[0, 9, 9, 9, 9, 9, 9, 9]);
+        assert_eq!(group.receiver(&initial), Some(0), "until it takes over");
+        new[0].group.take_over().expect("attaches");
+        assert_eq!(group.receiver(&initial), Some(before));
+        assert_eq!(group.receiver(&long(0, &[1; 20])), Some(before));
+        for (index, worker) in group.sockets.iter().enumerate() {
+            let id = WorkerIdGenerator::new(1, worker.steering).generate_cid();
+            assert_eq!(group.receiver(&short(&id)), Some(index));
+            assert_eq!(group.receiver(&long(2, &id)), Some(index));
         }
-        let first = lane.initial_id();
-        assert_eq!((first.len(), first[0]), (8, 7));
-        assert_ne!(first, lane.initial_id());
+        assert!(!new[0].group.update_coalescing());
+        drop(group);
+        assert!(new[0].group.update_coalescing());
+        assert_eq!(reload(&new[0], 1)[0].steering.socket, 0, "a free socket is used again");
     }
+}
+
+fn reload(old: &WorkerSocket, workers: usize) -> Vec<WorkerSocket> {
+    let copies = old.group.sockets.iter().map(|it| it.try_clone().expect("a copy")).collect();
+    SocketGroup::join(old.local_address().expect("bound"), copies, workers)
+        .expect("joins")
+        .into_workers()
 }
 
 #[test]
@@ -72,10 +89,8 @@ fn workers_dial_different_peer_workers_and_share_a_connection_limit() {
     assert!(own.bind_dialer().expect("binds").is_none(), "one port is enough");
 
     for (count, each) in [(1, 2), (2, 2), (4, 2), (5, 1), (12, 1)] {
-        let socket = WorkerSocket {
-            steering: Steering { index: 0, count, dial_prefix: 0 },
-            ..first.clone()
-        };
+        let socket =
+            &bind_worker_sockets((Ipv4Addr::LOCALHOST, 0).into(), count).expect("binds")[0];
         assert_eq!(socket.connections_per_peer(), each, "{count}");
     }
 }
@@ -94,7 +109,7 @@ impl Group {
     }
 
     fn address(&self) -> SocketAddr {
-        self.sockets[0].socket.local_addr().expect("bound")
+        self.sockets[0].socket().local_addr().expect("bound")
     }
 
     /// Returns the worker that receives a datagram from the group's own client.
@@ -106,7 +121,7 @@ impl Group {
     fn from(&self, client: &UdpSocket, datagram: &[u8]) -> Option<usize> {
         client.send_to(datagram, self.address()).expect("sends");
         let mut buffer = [0; 100];
-        self.sockets.iter().position(|socket| socket.socket.recv_from(&mut buffer).is_ok())
+        self.sockets.iter().position(|socket| socket.socket().recv_from(&mut buffer).is_ok())
     }
 }
 
@@ -126,7 +141,7 @@ fn long(kind: u8, id: &[u8]) -> Vec<u8> {
 #[test]
 fn a_worker_rejects_the_connection_ids_of_another_worker() {
     let [mut first, second] =
-        [0, 1].map(|index| WorkerIdGenerator::new(7, Steering { index, count: 2, dial_prefix: 0 }));
+        [0, 1].map(|socket| WorkerIdGenerator::new(7, Steering { socket, dial_prefix: 0 }));
     let id = first.generate_cid();
     assert!(first.validate(&id).is_ok());
     assert!(second.validate(&id).is_err());

@@ -1,0 +1,121 @@
+//! Measures the connections to each peer, and makes its slots switch to the better transport.
+
+use std::time::Instant;
+
+use rialto_transport::delivery::{Delivery, is_starved};
+use tokio::time::{MissedTickBehavior, interval};
+
+use super::preference::PathSample;
+use super::{PeerConnection, PeerId, PeerState, TRANSPORTS, TunnelPool};
+use crate::message::PeerMessage;
+use crate::{TransportKind, limits};
+
+impl TunnelPool {
+    pub(super) async fn run_transport_checks(self) {
+        let has_choice =
+            TRANSPORTS.into_iter().all(|transport| self.endpoint().supports(transport));
+        let mut ticks = interval(limits::TRANSPORT_CHECK_INTERVAL);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            let now = ticks.tick().await.into_std();
+            for (id, peer) in self.inner.peers.borrow_mut().iter_mut() {
+                let avoids_udp = self.record_delivery(id, TRANSPORTS.map(|it| peer.measure(it)));
+                if has_choice {
+                    peer.preference.set_udp_throttled(avoids_udp);
+                    peer.evaluate_transport(now);
+                }
+                for entry in &mut peer.connections {
+                    entry.sampled = entry.connection.stats();
+                    entry.was_stalled = entry.connection.is_stalled();
+                }
+            }
+        }
+    }
+
+    /// Only the sender sees loss, but whoever dials chooses the transport.
+    pub(super) fn handle_starved(&self, peer: &PeerId, transport: TransportKind) {
+        let delivery = |it| Delivery { is_starved: it == transport, ..Delivery::default() };
+        self.record_delivery(peer, TRANSPORTS.map(delivery));
+    }
+
+    /// Returns whether to avoid UDP.
+    fn record_delivery(&self, peer: &PeerId, [quic, tcp]: [Delivery; 2]) -> bool {
+        self.endpoint().paths.update(peer, |path, now| {
+            path.record(quic, tcp, now);
+            path.avoids_udp()
+        })
+    }
+}
+
+impl PeerState {
+    /// The transport that a slot should use.
+    pub(super) fn slot_transport(&self, index: usize) -> TransportKind {
+        if index == 0 { self.preference.probe_transport() } else { self.preference.transport() }
+    }
+
+    /// Evaluates immediately if the handshake shows a short path, because flows that start now may
+    /// be long-lived. A long RTT is not trusted yet; the peer may only have been busy.
+    pub(super) fn evaluate_if_short(&mut self, now: Instant) {
+        let is_short = |entry: &PeerConnection| {
+            entry.relay.is_none()
+                && entry.connection.stats().round_trip_min < limits::TRANSPORT_SHORT_PATH
+        };
+        if self.preference.is_undecided() && self.connections.iter().any(is_short) {
+            self.evaluate_transport(now);
+        }
+    }
+
+    /// What a transport has delivered since the last check. Tells the peer if it starves.
+    fn measure(&self, transport: TransportKind) -> Delivery {
+        let mut total = Delivery::default();
+        for entry in self.measurable(transport).filter(|it| !it.is_borrowed()) {
+            let (stats, before) = (entry.connection.stats(), entry.sampled);
+            let PathSample { sent, lost, .. } = entry.sample_path();
+            let is_starved =
+                is_starved(sent, lost, stats.bytes_sent.saturating_sub(before.bytes_sent));
+            if is_starved {
+                entry.send(PeerMessage::Starved);
+            }
+            total.add(Delivery {
+                bytes: stats.bytes_delivered.saturating_sub(before.bytes_delivered),
+                is_starved,
+                queue_delay: stats.round_trip.saturating_sub(stats.round_trip_min),
+            });
+        }
+        total
+    }
+
+    /// The losses of an outage say nothing about a transport.
+    fn measurable(&self, transport: TransportKind) -> impl Iterator<Item = &PeerConnection> {
+        self.connections.iter().filter(move |it| {
+            it.relay.is_none()
+                && it.connection.transport() == transport
+                && !it.was_stalled
+                && !it.connection.is_stalled()
+        })
+    }
+
+    fn evaluate_transport(&mut self, now: Instant) {
+        let usable = self.measurable(self.preference.transport()).filter(|it| it.is_usable());
+        let path = usable.map(PeerConnection::sample_path).reduce(|one, other| PathSample {
+            round_trip: one.round_trip.min(other.round_trip),
+            sent: one.sent + other.sent,
+            lost: one.lost + other.lost,
+        });
+        if let Some(path) = path {
+            self.preference.evaluate(path, now);
+        }
+        for (index, slot) in self.slots.iter().enumerate() {
+            slot.switch_to(self.slot_transport(index));
+        }
+    }
+}
+
+impl PeerConnection {
+    fn sample_path(&self) -> PathSample {
+        PathSample::since(
+            (self.sampled.packets_sent, self.sampled.packets_lost),
+            &self.connection.stats(),
+        )
+    }
+}
