@@ -49,8 +49,16 @@ set -e
 systemd-sysusers rialto.conf
 if [ -d /run/systemd/system ]; then
   systemctl daemon-reload
-  # After an upgrade, each component drains its calls and restarts as the new release.
-  [ -z "$2" ] || systemctl try-restart 'rialto-*.service'
+  [ -n "$2" ] || exit 0
+  for component in bridge agent node gateway edge dns; do
+    unit=rialto-$component.service
+    # A process that can be reloaded keeps its connections. The others drain and restart.
+    if grep -q "@rialto/reload/$(systemctl show -p MainPID --value $unit)\$" /proc/net/unix; then
+      systemctl reload $unit || echo "$unit keeps running the previous release" >&2
+    else
+      systemctl try-restart $unit
+    fi
+  done
 fi
 POSTINST
 cat >"$root/DEBIAN/prerm" <<'PRERM'

@@ -70,10 +70,36 @@ done
 cat /srv/check
 grep -q 'healthy in every cluster' /srv/check
 
-# A package upgrade restarts the running units.
-before="$(systemctl show -P MainPID rialto-node)"
+# Ten reloads and a package upgrade fail no call or lookup, and an open download continues.
+head -c 50000000 /dev/urandom >/srv/page/large
+mkfifo /srv/begun /srv/resume
+curl -sS --fail http://hello.pages.svc.clusterset.local/large |
+  { head -c 1 && echo >/srv/begun && read -r </srv/resume && cat; } >/srv/downloaded &
+download=$!
+read -r </srv/begun
+(
+  set +x
+  until [ -e /srv/done ]; do curl -sS --fail -o /dev/null http://hello.pages.svc.clusterset.local/; done
+) &
+calls=$!
+main() { systemctl show -P MainPID rialto-node; }
+for _ in $(seq 10); do systemctl reload rialto-node; done
+before="$(main)"
+cp -p /etc/rialto/node.yaml /srv
+echo 'misspelled: true' >>/etc/rialto/node.yaml
+if systemctl reload rialto-node; then exit 1; fi
+cp -p /srv/node.yaml /etc/rialto
+[ "$(main)" = "$before" ]
 dpkg -i /srv/rialto.deb
-[ "$(systemctl show -P MainPID rialto-node)" != "$before" ]
+[ "$(readlink "/proc/$(main)/exe")" = /usr/bin/rialto ]
+touch /srv/done
+echo >/srv/resume
+wait $calls
+wait $download
+cmp /srv/downloaded /srv/page/large
+[ "$(systemctl show -P NRestarts rialto-node)" = 0 ]
+# systemd supervises the new process.
+kill -KILL "$(main)"
 [ "$(page)" = "a page by its name" ]
 
 # After root has run `recover` or `restore`, the unit still starts as its own user.
