@@ -62,4 +62,6 @@ fi
 isolated=(unshare --net --pid --fork --kill-child --mount-proc)
 [ "$(id -u)" = 0 ] || isolated+=(--map-root-user)
 ulimit -n "$(ulimit -Hn)"
-"${isolated[@]}" bash -c 'ip link set lo up && python -u -m "$0" "$@"; exit' "$module" "$@"
+# One server gets 2,000 connections at once on each of five paths.
+"${isolated[@]}" bash -c 'sysctl --quiet net.core.somaxconn=16384
+  ip link set lo up && python -u -m "$0" "$@"; exit' "$module" "$@"

@@ -1,7 +1,7 @@
 """Calls that are silent or slow for more than two minutes. They all run at the same time."""
 
 from collections.abc import Callable, Iterator
-from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor, wait
 from contextlib import suppress
 from functools import partial
 from typing import Any
@@ -55,12 +55,15 @@ def started(testbed: Testbed, request: pytest.FixtureRequest) -> Iterator[Runnin
     selected = {item.name for item in request.session.items}
     scenarios = {}
     for name, make in SCENARIOS.items():
-        if f"test_silence[{name}]" in selected:
+        if selected & {f"test_silence[{it}-{name}]" for it in ("calm", "rough")}:
             # The test itself reports a missing program.
             with suppress(pytest.skip.Exception):
                 scenarios[name] = make(testbed)
     with ThreadPoolExecutor(len(SCENARIOS)) as pool:
-        yield {name: pool.submit(it.results) for name, it in scenarios.items()}
+        running = {name: pool.submit(it.results) for name, it in scenarios.items()}
+        wait(running.values(), timeout=SECONDS / 2)
+        testbed.disturb()
+        yield running
 
 
 @pytest.mark.parametrize("name", SCENARIOS)

@@ -99,6 +99,15 @@ def server_replies_and_resets(address: Address, upload: int) -> bool:
     return True
 
 
+def urgent_byte(address: Address) -> bool:
+    with connect(address, "echo") as connection:
+        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, 1)
+        connection.send(b"before !", socket.MSG_OOB)
+        connection.sendall(b"after")
+        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_CORK, 0)
+        return connection.makefile("rb").read(12) == b"before after"
+
+
 def many_connections(address: Address, count: int) -> bool:
     with ExitStack() as stack:
         connections = [stack.enter_context(connect(address, "echo")) for _ in range(count)]
@@ -182,6 +191,7 @@ TCP: dict[str, Steps] = {
     "client-half-closes": half_close,
     "server-half-closes": server_half_closes,
     "client-resets": client_resets,
+    "urgent-byte": urgent_byte,
     "server-resets": server_resets,
     "server-replies-and-resets": partial(server_replies_and_resets, upload=0),
     "server-replies-and-resets-an-upload": partial(server_replies_and_resets, upload=2_000_000),
@@ -247,3 +257,17 @@ def test_early_response_to_a_client_that_sends_its_whole_upload_first(testbed: T
             return connection.getresponse().status
 
     testbed.compare(Scenario(testbed.web("1", "http"), upload, lambda status: status == 413))
+
+
+def test_an_upload_continues_after_its_response(testbed: Testbed) -> None:
+    def upload(address: Address) -> list[int]:
+        name = uuid.uuid4()
+        with closing(HTTPConnection(*address, timeout=TIMEOUT)) as connection:
+            connection.request("POST", f"/accept?id={name}", b"x", {"Content-Length": "200001"})
+            accepted = connection.getresponse()
+            accepted.read()
+            connection.send(bytes(200_000))
+            connection.request("GET", f"/until?id={name}-200001&count=1")
+            return [accepted.status, connection.getresponse().status]
+
+    testbed.compare(Scenario(testbed.web("1", "http"), upload, lambda seen: seen == [202, 200]))

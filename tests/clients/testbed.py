@@ -75,11 +75,19 @@ class Testbed:
             direct = self.servers[name]
             self.home.add_service(service, direct.port, protocols.split(), direct.host)
             self.home.publish()
-            self.exported[service] = {"direct": direct} | {
-                caller.transport: self.federation.address(caller, service, direct.port, protocols)
-                for caller in self.callers
-            }
+            self.exported[service] = {"direct": direct} | self.paths_to(
+                service, direct.port, protocols
+            )
         return self.exported[service]
+
+    def paths_to(self, service: str, port: int, protocols: str) -> Paths:
+        return {
+            caller.transport: self.federation.address(caller, service, port, protocols)
+            for caller in self.callers
+        }
+
+    def disturb(self) -> None:
+        """Returns after whatever this testbed does to the calls that are open."""
 
     def web(self, version: str, protocol: str) -> Paths:
         server = programs.node("server.mjs")
@@ -90,26 +98,28 @@ class Testbed:
         return self.serve(kind, protocol, lambda at: [*server, kind, str(at)])
 
     def compare(self, scenario: Scenario, results: dict[str, Any] | None = None) -> None:
-        results = results or scenario.results()
+        self.judge(scenario, results or scenario.results())
+        for caller in self.callers:
+            caller.assert_transport(self.home)
+
+    def judge(self, scenario: Scenario, results: dict[str, Any]) -> None:
         direct = results["direct"]
         if isinstance(direct, Failure) or not scenario.is_expected(direct):
             pytest.fail(f"the scenario fails without Rialto: {str(direct)[:2000]}", pytrace=False)
         if found := [difference(direct, path, it) for path, it in results.items() if it != direct]:
             logs = f"logs: {self.federation.directory}"
             pytest.fail("\n".join([*found, logs]), pytrace=False)
-        for caller in self.callers:
-            caller.assert_transport(self.home)
 
 
-def without_varying_headers(value: Any) -> Any:
+def without_varying_headers(value: Any, names: set[str] = VARYING_HEADERS) -> Any:
     if isinstance(value, list):
-        return [without_varying_headers(item) for item in value]
+        return [without_varying_headers(item, names) for item in value]
     if not isinstance(value, dict):
         return value
-    kept = {key: without_varying_headers(item) for key, item in value.items()}
+    kept = {key: without_varying_headers(item, names) for key, item in value.items()}
     if "headers" in kept:
         headers = kept["headers"] or {}
-        kept["headers"] = {name: it for name, it in headers.items() if name not in VARYING_HEADERS}
+        kept["headers"] = {name: it for name, it in headers.items() if name not in names}
     return kept
 
 

@@ -6,8 +6,8 @@ from dataclasses import dataclass
 
 from clients.probes import Call, Protocol, Recorder
 from clients.testbed import SERVER_HOST, Testbed
-from harness.federation import GATEWAY, Cluster, Federation, Json, node_config, reference, resource
-from harness.processes import Address, output_of, wait_for
+from harness.federation import GATEWAY, Cluster, Federation, Json, reference, resource
+from harness.processes import Address, wait_for
 
 PORT = 900
 # An edge's HTTP listener; its TCP and UDP listeners have the ports after it.
@@ -68,7 +68,7 @@ class Ways:
         home = federation.join_with_edge("home", "auto")
         by_quic = federation.join("by-quic", "quic")
         by_tcp = federation.join_with_edge("by-tcp", "tcp")
-        self.relayed = join_by_relay(federation, by_quic, home)
+        self.relayed = federation.join_by_relay(by_quic, home)
         self.testbed = testbed = Testbed(federation, home, [by_quic, by_tcp])
         self.recorder = Recorder(Address(SERVER_HOST, PORT))
         self.rules: list[Json] = []
@@ -178,18 +178,6 @@ class Ways:
                 passing = self.passing(ways)
                 ways = [way for way in ways if way not in passing]
         return ways
-
-
-def join_by_relay(federation: Federation, relay: Cluster, home: Cluster) -> Cluster:
-    """Starts a cluster whose packets to and from `home` are dropped, so that it needs the relay."""
-    federation.apply([relay.resource(relay=True)])
-    cluster = federation.declare("by-relay", "quic")
-    rule = f"ip saddr . ip daddr {{ {cluster.host} . {home.host}, {home.host} . {cluster.host} }}"
-    chain = f"chain input {{ type filter hook input priority 0; {rule} drop; }}"
-    output_of(["nft", "-f", "-"], f"table ip relayed {{\n{chain}\n}}\n")
-    federation.stack.callback(output_of, ["nft", "delete", "table", "ip", "relayed"])
-    federation.start_node(cluster, node_config(cluster, federation.directory / cluster.name))
-    return cluster
 
 
 def policy(kind: str, service: str, spec: Json) -> Json:

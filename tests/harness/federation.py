@@ -1,9 +1,13 @@
 """A federation on loopback addresses, for a process that has a network namespace of its own."""
 
 import json
+import os
 import re
+import signal
 import urllib.request
-from contextlib import ExitStack
+import uuid
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
@@ -40,6 +44,23 @@ def reference(service: str) -> Json:
     return {"group": "multicluster.x-k8s.io", "kind": "ServiceImport", "name": service}
 
 
+@contextmanager
+def firewall(hook: str, *rules: str) -> Iterator[None]:
+    """Applies nftables rules until the block ends; `hook` is such as `filter hook input`."""
+    table = f"t{uuid.uuid4().hex}"
+    chain = f"chain rules {{ type {hook} priority 0; {'; '.join(rules)}; }}"
+    output_of(["nft", "-f", "-"], f"table ip {table} {{\n{chain}\n}}\n")
+    try:
+        yield
+    finally:
+        output_of(["nft", "delete", "table", "ip", table])
+
+
+def kill(pid: int) -> None:
+    with suppress(ProcessLookupError):
+        os.kill(pid, signal.SIGKILL)
+
+
 @dataclass
 class Cluster:
     """One node: agent, gateway and DNS proxy."""
@@ -49,6 +70,7 @@ class Cluster:
     transport: str
     registry: Path
     pid: int = 0
+    edge_pid: int = 0
     services: dict[str, Json] = field(default_factory=dict)
     spec: Json = field(default_factory=dict)
 
@@ -154,6 +176,33 @@ class Federation:
         self.start_node(cluster, node_config(cluster, self.directory / name), binary)
         return cluster
 
+    def join_by_relay(self, relay: Cluster, home: Cluster) -> Cluster:
+        """Starts a cluster whose packets to and from `home` are dropped, so it needs the relay."""
+        self.apply([relay.resource(relay=True)])
+        cluster = self.declare("by-relay", "quic")
+        pairs = f"{cluster.host} . {home.host}, {home.host} . {cluster.host}"
+        rule = f"ip saddr . ip daddr {{ {pairs} }} drop"
+        self.stack.enter_context(firewall("filter hook input", rule))
+        self.start_node(cluster, node_config(cluster, self.directory / cluster.name))
+        return cluster
+
+    @contextmanager
+    def outage(self, *directions: str) -> Iterator[None]:
+        """Drops the packets `to` or `from` the side of each tunnel that was dialled."""
+        fields = {"to": ("daddr", "dport"), "from": ("saddr", "sport")}
+        rules = [
+            f"ip {address} 127.{self.block}.0.0/16 th {port} {TUNNEL_PORT} drop"
+            for address, port in (fields[it] for it in directions)
+        ]
+        with firewall("filter hook input", *rules):
+            yield
+
+    def reload(self, pid: int) -> int:
+        """Returns the ID of the process that has taken over."""
+        new = int(output_of([self.binary, "reload", str(pid)]).split()[1])
+        self.stack.callback(kill, new)
+        return new
+
     def start_node(self, cluster: Cluster, config: Json, binary: str | None = None) -> None:
         cluster.pid = self.start(cluster, "node", config, binary)
         for component in config:
@@ -183,13 +232,15 @@ class Federation:
         return cluster
 
     def start_edge(self, cluster: Cluster, listeners: list[Json], routes: list[Json]) -> None:
-        """Starts an edge on the cluster's host; the routes' parent is GATEWAY."""
+        """Starts an edge on the cluster's host, or updates it; the routes' parent is GATEWAY."""
         home = self.directory / cluster.name
         spec = {"gatewayClassName": "rialto", "listeners": listeners}
         objects = [resource("Gateway", GATEWAY, spec), *routes]
         aside = home / "objects.yaml"
         aside.write_text("\n---\n".join(json.dumps(it) for it in objects))
         aside.rename(home / "objects" / aside.name)
+        if cluster.edge_pid:
+            return
         config = {
             "id": "edge",
             "gateway": f"{NAMESPACE}/{GATEWAY}",
@@ -200,8 +251,9 @@ class Federation:
             "admin": f"{cluster.host}:{ADMIN_PORTS['edge']}",
             "handoverTimeMax": "0s",
             "drainTimeMax": "1s",
+            "clientStreamsMax": 4096,
         }
-        self.start(cluster, "edge", config)
+        cluster.edge_pid = self.start(cluster, "edge", config)
         self.wait_until_ready(cluster, "edge")
 
     def declare(self, name: str, transport: str) -> Cluster:

@@ -9,7 +9,6 @@ from contextlib import ExitStack, closing
 from functools import partial
 from pathlib import Path
 
-from clients.ways import join_by_relay
 from harness.federation import ADMIN_PORTS, Cluster, Federation, Json, node_config, write
 from harness.processes import PATIENCE_SECONDS, output_of, running, wait_for
 from model import documents
@@ -48,7 +47,7 @@ class Deployment:
         # The revision before each write of `World.history`.
         self.revisions: list[str] = []
         home, away = federation.declare(HOME, "auto"), federation.declare(AWAY, "auto")
-        relayed = join_by_relay(federation, away, home)
+        relayed = federation.join_by_relay(away, home)
         self.clusters = {HOME: home, AWAY: away, RELAYED: relayed}
         world = World()
         self.write_files(world)

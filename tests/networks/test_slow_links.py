@@ -10,7 +10,7 @@ from harness.processes import PATIENCE_SECONDS, running, wait_for
 from networks.sites import HUB, PORT, Namespace, Site, behind_nat, internet
 
 DOWNLOADS = 4
-# At the slow rate, the queue takes two seconds, which is twice a connection's usual idle timeout.
+# At the slow rate, the queue takes two seconds, so new calls avoid the connections behind it.
 QUEUE_BYTES = 64 * 1024
 
 

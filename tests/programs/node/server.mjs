@@ -84,6 +84,14 @@ const handlers = {
     const isCut = version === '1' ? !request.complete : request.stream.rstCode !== 0;
     if (isCut) raise(`${id}-cut`);
   },
+  // Responds at once, and then counts the body.
+  async accept(request, response, { id }) {
+    let bytes = 0;
+    request.on('data', (chunk) => (bytes += chunk.length));
+    request.on('end', () => raise(`${id}-${bytes}`));
+    await once(request, 'data');
+    response.writeHead(202).end();
+  },
   // Breaks off the response when the client says that it has the beginning.
   async vanish(request, response, { id }) {
     response.write('beginning');
@@ -113,4 +121,4 @@ const server =
         handle,
       );
 const [host, port] = address.split(':');
-server.listen({ host, port: Number(port), backlog: 4096 });
+server.listen({ host, port: Number(port), backlog: 16384 });
