@@ -21,7 +21,10 @@ pub(super) fn acked_packets(connection: &quinn_proto::Connection) -> u64 {
 pub(super) fn allow_probe(connection: &quinn_proto::Connection) {
     let copy = connection.congestion_state().clone_box().into_any();
     if let Some(adapter) = copy.downcast_ref::<CongestionAdapter>() {
-        let window = adapter.in_flight + u64::from(connection.current_mtu()) + 1;
+        // `quinn-proto` does not report every packet in flight, such as an MTU probe. So the window
+        // grows even if the last probe has not left.
+        let before = adapter.in_flight.max(adapter.probe_window.load(Ordering::Relaxed));
+        let window = before + 2 * u64::from(connection.current_mtu());
         adapter.probe_window.store(window, Ordering::Relaxed);
     }
 }
@@ -48,7 +51,7 @@ struct CongestionAdapter {
     controller: CongestionController,
     initial_window: u64,
     acked_packets: u64,
-    /// An upper limit, because mere acknowledgements count too.
+    /// An estimate, in which mere acknowledgements count too.
     in_flight: u64,
     /// The least window until the next acknowledgement.
     probe_window: Arc<AtomicU64>,
