@@ -87,6 +87,7 @@ def neighbour(server: str, address: Address) -> Command:
         version = "--http2-prior-knowledge" if server == "node-2" else "--http1.1"
         curl = ["curl", "-so", "/dev/null", "--noproxy", "*", "--limit-rate", "1k", version]
         return [*curl, f"{address}/blocks?count=400"]
-    transport = "udp" if server == "udp" else "tcp"
+    # dnsmasq serves nobody else while it has a TCP connection.
+    transport = "udp" if server in ("udp", "dnsmasq") else "tcp"
     flood = "echo echo; exec cat /dev/zero" if server == "tcp" else "printf x; exec sleep 600"
     return ["bash", "-c", f"exec >/dev/{transport}/{address.host}/{address.port}; {flood}"]

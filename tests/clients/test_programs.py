@@ -183,7 +183,8 @@ def test_large_posts_outlive_a_servers_limit_of_requests_per_connection(testbed:
 
     def server(address: Address) -> list[str]:
         (directory / "nginx.conf").write_text(
-            f"daemon off; master_process off; user root; pid {directory}/nginx.pid; events {{}}"
+            f"daemon off; master_process off; user root; pid {directory}/nginx.pid;"
+            "events { worker_connections 8192; }"
             f"http {{ access_log off; keepalive_requests 100; client_body_temp_path {directory};"
             # As a proxy it reads the whole body before it responds.
             f"server {{ listen {address} http2; location / {{ proxy_pass http://127.0.0.9:99; }} }}"

@@ -65,8 +65,8 @@ fn the_last_three_endpoints_at_which_a_flow_failed_are_known() {
 fn spent_tokens_stay_spent_in_the_next_process_unless_the_limit_has_changed() {
     let hourly = |requests| json!({"requests": requests, "per": "1h", "burst": 1});
     let limit = serde_json::from_value(hourly(1)).expect("a limit");
-    let now = std::time::Instant::now();
     let (mut old, mut new) = (World::new(), World::new());
+    let now = old.now;
     limiters(&mut old, &[&hourly(1)])[0].bucket(&limit, 0, now).spend(900);
     let after = limiters(&mut new, &[&hourly(2), &hourly(1)]);
     new.runtime.restore_spent_tokens(
