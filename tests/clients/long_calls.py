@@ -25,7 +25,7 @@ PAUSE_SECONDS = 0.2
 BLOCK = bytes(index % 251 for index in range(65536))
 # More than the buffers on the way hold, so the download is still crossing the tunnel at its end.
 BLOCKS = 400
-POSTS_PER_SECOND = 50
+POSTS_PER_SECOND = 30
 
 
 def transaction(address: Address, done: threading.Event) -> Steps:

@@ -55,10 +55,12 @@ def open_calls(bed: RoughTestbed, request: pytest.FixtureRequest) -> Calls:
 
 @pytest.fixture
 def new_calls(bed: RoughTestbed) -> Calls:
-    """200 POSTs a second, and lookups."""
+    """240 POSTs a second, and lookups."""
     paths = bed.web("1", "http")
     posts: Calls = {
-        f"POST over {it}": (long_calls.posts, paths[it]) for it in paths if it != "direct"
+        f"POST {caller} over {it}": (long_calls.posts, paths[it])
+        for it in paths.keys() - {"direct"}
+        for caller in (1, 2)
     }
     return posts | {
         f"lookup in {it.name}": (long_calls.lookups, Address(it.host, 5353))
