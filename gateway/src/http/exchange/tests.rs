@@ -282,8 +282,9 @@ async fn a_malformed_body_ends_the_request() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_early_response_closes_both_connections() {
-    let mut case = Case::new(POST, [Step::Bytes(OK)]);
+async fn an_early_refusal_closes_both_connections() {
+    let refusal = OK.replace("200 OK", "413 Content Too Large");
+    let mut case = Case::new(POST, [Step::Bytes(&refusal)]);
     case.content = vec![Step::Bytes("hi"), Step::Wait];
     let response = case.run().await.expect("a response");
     assert!(!response.keep_alive && !response.is_reusable);
