@@ -169,43 +169,21 @@ async fn a_refusal_is_returned_with_nothing_delivered_to_the_client() {
 async fn an_accept_timeout_aborts_only_if_there_is_another_upstream() {
     let mut case = Case::new(GET, []);
     case.upstream.accepts = Accepts::Never;
-    let silence = AcceptTimeout {
-        time_max: BRIEF,
-        replies: &|| 0,
-        ping: &|| (),
-        wait_max: limits::FLOW_OPEN_TIME_MAX,
-        time_until_stalled: &|| Some(limits::PEER_SILENCE_MIN),
-        on_timeout: &|| true,
-    };
-    assert_eq!(case.run_with(Some(silence)).await, Err(ExchangeError::AcceptTimedOut));
+    assert_eq!(case.run_with(Some(SILENT_PEER)).await, Err(ExchangeError::AcceptTimedOut));
 
     let count = Cell::new(0);
     let asked = || {
         count.set(count.get() + 1);
         count.get() == 3
     };
-    let silence = AcceptTimeout {
-        time_max: BRIEF,
-        replies: &|| 0,
-        ping: &|| (),
-        wait_max: limits::FLOW_OPEN_TIME_MAX,
-        time_until_stalled: &|| Some(limits::PEER_SILENCE_MIN),
-        on_timeout: &asked,
-    };
+    let silence = AcceptTimeout { on_timeout: &asked, ..SILENT_PEER };
     assert_eq!(case.run_with(Some(silence)).await, Err(ExchangeError::AcceptTimedOut));
     assert_eq!(count.get(), 3);
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_accepted_request_leaves_a_stalled_tunnel_only_before_its_response() {
-    let stalled = AcceptTimeout {
-        time_max: BRIEF,
-        replies: &|| 0,
-        ping: &|| (),
-        on_timeout: &|| true,
-        wait_max: SILENCE,
-        time_until_stalled: &|| None,
-    };
+    let stalled = AcceptTimeout { wait_max: SILENCE, time_until_stalled: &|| None, ..SILENT_PEER };
     let steps = [Step::Silence, Step::Bytes(OK)];
     assert_eq!(
         Case::new(GET, steps).run_with(Some(stalled)).await,
@@ -343,19 +321,19 @@ async fn reads_stop_at_the_replay_limit_until_the_upstream_accepts() {
     let mut case = Case::new(&head, []);
     case.content = vec![Step::Bytes(&chunk); 8];
     case.upstream.accepts = Accepts::Never;
-    let silence = AcceptTimeout {
-        time_max: BRIEF,
-        replies: &|| 0,
-        ping: &|| (),
-        wait_max: limits::FLOW_OPEN_TIME_MAX,
-        time_until_stalled: &|| Some(limits::PEER_SILENCE_MIN),
-        on_timeout: &|| true,
-    };
-    assert_eq!(case.run_with(Some(silence)).await, Err(ExchangeError::AcceptTimedOut));
+    assert_eq!(case.run_with(Some(SILENT_PEER)).await, Err(ExchangeError::AcceptTimedOut));
     let sent = case.upstream_sink.bytes.len() - head.len();
     assert!(sent > 0 && sent <= limits::REPLAY_BYTES_MAX, "{sent}");
 }
 
+const SILENT_PEER: AcceptTimeout<'static> = AcceptTimeout {
+    time_max: BRIEF,
+    replies: &|| 0,
+    ping: &|| (),
+    wait_max: limits::FLOW_OPEN_TIME_MAX,
+    time_until_stalled: &|| Some(limits::PEER_SILENCE_MIN),
+    on_timeout: &|| true,
+};
 const BRIEF: Duration = Duration::from_millis(1);
 /// A duration on the paused clock that exceeds all of the gateway's own timeouts.
 const SILENCE: Duration = Duration::from_secs(600);
