@@ -81,6 +81,8 @@ pub struct CongestionController {
     is_contested: bool,
     /// The rate estimate at the last round without a queue, or at the last RTT probe.
     rate_before_queue: f64,
+    /// What the path held before it was found contested.
+    uncontested_bdp: f64,
     next_probe: Instant,
     random: u64,
 }
@@ -136,6 +138,7 @@ impl CongestionController {
             may_be_contested: false,
             is_contested: false,
             rate_before_queue: 0.0,
+            uncontested_bdp: 0.0,
             next_probe: now + limits::CONGESTION_PROBE_INTERVAL,
             random: seed | 1,
         }
@@ -433,6 +436,7 @@ impl CongestionController {
         }
         self.next_probe = now + limits::CONGESTION_CONTESTED_PROBE_INTERVAL;
         if !was_contested {
+            self.uncontested_bdp = rate * self.rtt.min_rtt().as_secs_f64();
             let in_flight = rate * self.rtt.last().as_secs_f64();
             self.ceiling = Some(WindowCeiling::at(in_flight, now));
         }
@@ -461,10 +465,11 @@ impl CongestionController {
                 // No bandwidth probing: controllers like this one would mistake each other for
                 // competing traffic.
                 let is_probing = matches!(phase, CongestionPhase::ProbeRtt { .. });
+                let limit = self.contested_window_max();
                 if is_probing {
-                    in_flight.min(ceiling.bytes()) / 2.0
+                    in_flight.min(ceiling.bytes()).min(limit) / 2.0
                 } else {
-                    in_flight.max(ceiling.bytes())
+                    in_flight.max(ceiling.bytes()).min(limit)
                 }
             }
             (Some(ceiling), _) => window.min(ceiling.bytes()),
@@ -476,6 +481,14 @@ impl CongestionController {
             (None, _) => window,
         };
         self.window = window.max(4.0 * self.packet_bytes);
+    }
+
+    /// After a link has become slower, this sender and its sibling connections make a queue that
+    /// looks like competing traffic. Without a limit, they would fill a buffer of many seconds.
+    fn contested_window_max(&self) -> f64 {
+        let time = self.rtt.min_rtt() + limits::CONGESTION_CONTESTED_QUEUE_MAX;
+        let packets = f64::from(limits::CONGESTION_CONTESTED_WINDOW_PACKETS) * self.packet_bytes;
+        (self.rate.max_rate() * time.as_secs_f64()).max(packets).max(self.uncontested_bdp)
     }
 
     /// The initial window would occupy a slow link for seconds. The handshake and the MTU probes

@@ -86,6 +86,10 @@ pub(crate) const CONGESTION_QUEUE_THRESHOLD: Duration = Duration::from_millis(2)
 pub(crate) const CONGESTION_PROBE_INTERVAL: Duration = Duration::from_secs(5);
 pub(crate) const CONGESTION_REPROBE_DELAY: Duration = Duration::from_secs(1);
 pub(crate) const CONGESTION_CONTESTED_PROBE_INTERVAL: Duration = Duration::from_secs(10);
+/// The longest queue that the controller competes for. Behind a longer one it keeps this many
+/// packets in flight, or what the path held before, so that it does not starve.
+pub(crate) const CONGESTION_CONTESTED_QUEUE_MAX: Duration = Duration::from_millis(400);
+pub(crate) const CONGESTION_CONTESTED_WINDOW_PACKETS: u32 = 32;
 /// Losses within this time count as one queue overflow.
 pub(crate) const CONGESTION_CUT_INTERVAL: Duration = Duration::from_secs(1);
 /// After this long without an overflow, the window grows faster than Cubic's.

@@ -141,6 +141,27 @@ fn the_smallest_window_on_a_slow_link_is_not_taken_for_competing_traffic() {
     }
 }
 
+#[test]
+fn a_link_that_becomes_slower_keeps_a_queue_of_under_a_second() {
+    for (flows, seed) in [1, 2].into_iter().cycle().zip(0..10) {
+        let mut world = World::new(Link { mbit: 10.0, ..link(DEEP) }, seed);
+        for flow in 1..=flows {
+            world.add(ours(world.start, 9 * seed + flow), Duration::ZERO);
+        }
+        world.run(Duration::from_secs(3));
+        world.set_rate(1.0);
+        let rate = rate_over(&mut world, Duration::from_secs(40));
+        assert!(rate * flows as f64 > 0.6, "{seed}: {rate}");
+        assert!(world.delay_ms() < 800.0, "{seed}: {}", world.delay_ms());
+    }
+}
+
+#[test]
+fn cubic_with_a_queue_of_seconds_does_not_starve_a_transfer() {
+    let seen = run(Link { mbit: 2.0, ..link(DEEP) }, &[ours, cubic], 90);
+    assert!(seen.rates[0] > 0.2, "{seen:?}");
+}
+
 fn probe_mtu(sender: &mut dyn Sender, mbit: f64, now: Instant) {
     let transmission = Duration::from_secs_f64(link::PACKET as f64 * 8e-6 / mbit);
     sender.sent(now, link::PACKET);

@@ -116,6 +116,10 @@ impl World {
         self.link.round_trip = round_trip;
     }
 
+    pub(super) fn set_rate(&mut self, mbit: f64) {
+        self.link.mbit = mbit;
+    }
+
     /// Resets the statistics to start a measurement.
     pub(super) fn mark(&mut self) {
         self.flows.iter_mut().for_each(|flow| flow.delivered = 0);
