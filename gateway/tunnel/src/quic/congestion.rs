@@ -21,11 +21,7 @@ pub(super) fn acked_packets(connection: &quinn_proto::Connection) -> u64 {
 pub(super) fn allow_probe(connection: &quinn_proto::Connection) {
     let copy = connection.congestion_state().clone_box().into_any();
     if let Some(adapter) = copy.downcast_ref::<CongestionAdapter>() {
-        // `quinn-proto` does not report every packet in flight, such as an MTU probe. So the window
-        // grows even if the last probe has not left.
-        let before = adapter.in_flight.max(adapter.probe_window.load(Ordering::Relaxed));
-        let window = before + 2 * u64::from(connection.current_mtu());
-        adapter.probe_window.store(window, Ordering::Relaxed);
+        adapter.allow_probe(connection.current_mtu());
     }
 }
 
@@ -55,6 +51,15 @@ struct CongestionAdapter {
     in_flight: u64,
     /// The least window until the next acknowledgement.
     probe_window: Arc<AtomicU64>,
+}
+
+impl CongestionAdapter {
+    /// `quinn-proto` does not report every packet in flight, such as an MTU probe. So the window
+    /// grows even if the last probe has not left.
+    fn allow_probe(&self, mtu: u16) {
+        let before = self.in_flight.max(self.probe_window.load(Ordering::Relaxed));
+        self.probe_window.store(before + 2 * u64::from(mtu), Ordering::Relaxed);
+    }
 }
 
 impl Controller for CongestionAdapter {
@@ -131,3 +136,6 @@ impl Controller for CongestionAdapter {
         self
     }
 }
+
+#[cfg(test)]
+mod tests;
