@@ -425,9 +425,10 @@ impl PeerAttempt<'_> {
                 || (connection.is_stalled() && has_other_way()))
     }
 
-    /// How long a call that can go nowhere else waits for the peer's acceptance.
+    /// How long a call that can go nowhere else waits for the peer's acceptance. A dead peer's
+    /// tunnel closes before that, so that its calls all get the same error.
     pub(crate) fn accept_time_max(&self) -> Duration {
-        limits::FLOW_OPEN_TIME_MAX.max(self.shared.pool.endpoint().outage_max)
+        self.shared.pool.endpoint().outage_max + limits::FLOW_OPEN_TIME_MAX
     }
 
     /// Waits until the peer accepts a TCP connection or a UDP flow. A flow keeps waiting for a slow

@@ -440,7 +440,9 @@ async fn a_non_idempotent_request_is_delivered_once_when_its_gateway_dies() {
                 }
             })
             .await;
-            let mut world = World::with(&[("vms", &vms)]).await;
+            let mut world = World::of(&[("vms", &vms)]);
+            world.outage_max = Duration::from_secs(3);
+            world.start().await;
             world.serve("west", &before_west);
             world.apply();
             assert!(power.set(world.gateways["west"].power()).is_ok());

@@ -535,6 +535,7 @@ pub(crate) struct World {
     /// Additional snapshot entries.
     pub(crate) entries: Vec<SnapshotEntry>,
     transports: TransportMode,
+    pub(crate) outage_max: Duration,
     sends_early_data: bool,
     /// Set if the gateways are far apart.
     long_path: Option<long_path::BlockedDirection>,
@@ -621,6 +622,7 @@ impl World {
             tracers: BTreeMap::new(),
             entries: Vec::new(),
             transports: TransportMode::default(),
+            outage_max: crate::limits::OUTAGE_MAX_DEFAULT,
             sends_early_data: false,
             long_path: None,
             http: rialto_gateway_http::config::HttpConfig::default(),
@@ -717,8 +719,12 @@ impl World {
                 group: WorkerGroup { index: number, others, connections: connections.clone() },
                 gateway: component.id.clone(),
                 identity: identity.clone(),
-                tunnel: TunnelOptions { transports: self.transports, ..TunnelOptions::new(any) }
-                    .for_worker(socket),
+                tunnel: TunnelOptions {
+                    transports: self.transports,
+                    outage_max: self.outage_max,
+                    ..TunnelOptions::new(any)
+                }
+                .for_worker(socket),
                 cluster: name(cluster),
                 metrics: Arc::clone(&metrics),
                 access_log: AccessLog::disabled(),
