@@ -10,6 +10,8 @@
 
 use std::time::{Duration, Instant};
 
+use rialto_types::traffic::TransportReason;
+
 use crate::limits;
 
 /// What one transport has done in some time.
@@ -97,8 +99,17 @@ impl PathMonitor {
             if have_passed { now } else { now + 2 * limits::LARGE_PACKET_TEST_INTERVAL };
     }
 
-    pub fn avoids_udp(&self) -> bool {
-        matches!(self.verdict, Verdict::Trial { .. } | Verdict::Throttled)
+    fn avoids_udp(&self) -> bool {
+        self.reason_to_avoid_udp().is_some()
+    }
+
+    /// Why UDP is avoided. Until the trial ends, only the loss is known.
+    pub fn reason_to_avoid_udp(&self) -> Option<TransportReason> {
+        match self.verdict {
+            Verdict::Trial { .. } => Some(TransportReason::LossyPath),
+            Verdict::Throttled => Some(TransportReason::UdpThrottled),
+            Verdict::Usual | Verdict::Lossy => None,
+        }
     }
 
     /// Whether its peer has been gone for a while.

@@ -129,12 +129,16 @@ impl TransportPreference {
     }
 
     /// Prefers TCP while UDP delivers too little, unless TCP is blocked.
-    pub(super) fn set_udp_throttled(&mut self, is_throttled: bool) {
-        if is_throttled && self.reason != Reason::TcpBlocked {
+    pub(super) fn avoid_udp(&mut self, reason: Option<Reason>) {
+        if let Some(reason) = reason
+            && self.reason != Reason::TcpBlocked
+        {
             self.transport = TransportKind::Tcp;
-            self.reason = Reason::UdpThrottled;
+            self.reason = reason;
             self.is_probing = false;
-        } else if self.reason == Reason::UdpThrottled {
+        } else if self.transport == TransportKind::Tcp
+            && matches!(self.reason, Reason::LossyPath | Reason::UdpThrottled)
+        {
             *self = Self::new(TransportKind::Quic);
         }
     }
@@ -144,7 +148,7 @@ impl TransportPreference {
         let is_due = self.retry_at.is_none_or(|retry| retry <= now);
         match (self.transport, self.reason) {
             (TransportKind::Tcp, Reason::UdpBlocked) => self.is_probing |= is_due,
-            (TransportKind::Tcp, Reason::UdpThrottled) => {}
+            (TransportKind::Tcp, Reason::LossyPath | Reason::UdpThrottled) => {}
             (TransportKind::Quic, reason) => {
                 let is_short = path.round_trip < limits::TRANSPORT_SHORT_PATH;
                 let is_lossy = path.is_lossy(limits::TRANSPORT_CLEAN_PER_MILLE);

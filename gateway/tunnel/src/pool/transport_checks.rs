@@ -3,6 +3,7 @@
 use std::time::Instant;
 
 use rialto_transport::delivery::{Delivery, is_starved};
+use rialto_types::traffic::TransportReason;
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::preference::PathSample;
@@ -19,9 +20,9 @@ impl TunnelPool {
         loop {
             let now = ticks.tick().await.into_std();
             for (id, peer) in self.inner.peers.borrow_mut().iter_mut() {
-                let avoids_udp = self.record_delivery(id, TRANSPORTS.map(|it| peer.measure(it)));
+                let reason = self.record_delivery(id, TRANSPORTS.map(|it| peer.measure(it)));
                 if has_choice {
-                    peer.preference.set_udp_throttled(avoids_udp);
+                    peer.preference.avoid_udp(reason);
                     peer.evaluate_transport(now);
                 }
                 for entry in &mut peer.connections {
@@ -38,11 +39,15 @@ impl TunnelPool {
         self.record_delivery(peer, TRANSPORTS.map(delivery));
     }
 
-    /// Returns whether to avoid UDP.
-    fn record_delivery(&self, peer: &PeerId, [quic, tcp]: [Delivery; 2]) -> bool {
+    /// Returns the reason to avoid UDP, if any.
+    fn record_delivery(
+        &self,
+        peer: &PeerId,
+        [quic, tcp]: [Delivery; 2],
+    ) -> Option<TransportReason> {
         self.endpoint().paths.update(peer, |path, now| {
             path.record(quic, tcp, now);
-            path.avoids_udp()
+            path.reason_to_avoid_udp()
         })
     }
 }

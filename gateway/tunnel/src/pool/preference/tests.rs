@@ -131,3 +131,16 @@ fn a_late_quic_handshake_leaves_a_short_path_on_tcp() {
     peer.preference.handle_handshake(Quic);
     assert_eq!(peer.preference.probe_transport(), Tcp);
 }
+
+#[test]
+fn a_trial_of_tcp_lasts_on_a_long_path_until_it_is_ended() {
+    let mut preference = TransportPreference::new(Quic);
+    preference.avoid_udp(Some(Reason::LossyPath));
+    let long = PathSample { round_trip: Duration::from_millis(50), ..PathSample::default() };
+    for _ in 0..=limits::TRANSPORT_SWITCH_CHECKS {
+        preference.evaluate(long, Instant::now());
+    }
+    assert_eq!(preference.report().to_string(), "tcp (lossy path)");
+    preference.avoid_udp(None);
+    assert_eq!(preference.transport(), Quic);
+}
