@@ -715,16 +715,14 @@ impl World {
         for (number, (socket, received)) in sockets.into_iter().zip(received).enumerate() {
             let others = (0..count).filter(|other| *other != number);
             let others = others.map(|other| commands[other].downgrade()).collect();
+            let mut tunnel =
+                TunnelOptions { transports: self.transports, ..TunnelOptions::new(any) };
+            tunnel.quic.outage_max = self.outage_max;
             let worker = Worker::new(WorkerOptions {
                 group: WorkerGroup { index: number, others, connections: connections.clone() },
                 gateway: component.id.clone(),
                 identity: identity.clone(),
-                tunnel: TunnelOptions {
-                    transports: self.transports,
-                    outage_max: self.outage_max,
-                    ..TunnelOptions::new(any)
-                }
-                .for_worker(socket),
+                tunnel: tunnel.for_worker(socket),
                 cluster: name(cluster),
                 metrics: Arc::clone(&metrics),
                 access_log: AccessLog::disabled(),
