@@ -63,7 +63,7 @@ pub(crate) async fn join(config: &Config, group: &PeerGroup) -> anyhow::Result<O
 /// rolling update must not proceed to the next node.
 pub(crate) async fn is_joinable(config: &Config) -> bool {
     let is_open = async |peer: &GroupPeer| {
-        let site = ExternalServer { url: peer.admin.clone(), headers_file: None, ca_file: None };
+        let site = ExternalServer::new(peer.admin.clone());
         site.get("/readyz", &[]).await.is_ok() && site.get(proof::PATH, &[]).await.is_ok()
     };
     let peers = config.group.iter().flat_map(|group| &group.peers);

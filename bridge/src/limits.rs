@@ -298,3 +298,8 @@ pub(crate) const IMPORT_PLATFORM_DELAY: Duration = Duration::from_millis(1_500);
 pub(crate) const WATCH_CACHE_BYTES_MAX: usize = 1024 * 1024;
 /// Objects of a watch's list that are encoded at once: about one TLS record of usual objects.
 pub(crate) const WATCH_PAGE_OBJECTS: usize = 32;
+
+/// How often `rialto login` asks whether the web UI has confirmed it. No poll reaches the provider.
+pub(crate) const LOGIN_POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// How long `rialto login` waits for the provider's device flow, which is only an alternative.
+pub(crate) const LOGIN_DEVICE_WAIT: Duration = Duration::from_secs(3);

@@ -16,11 +16,16 @@ export class ControlPlane {
   /** The nodes' own URLs. */
   nodes = [];
   #children = [];
+  #path = '';
+  /** Added to the nodes' environment. */
+  env = {};
   // The last step of each sign-in reaches another node than the first.
   #balancer = createServer((request, response) => {
     const node = this.nodes[/(callback|device\/token)$/.test(request.url) ? 1 : 0];
-    const { method, headers } = request;
-    const upstream = forward(node + request.url, { method, headers }, (reply) => {
+    const { method, headers, url } = request;
+    if (!url.startsWith(this.#path)) return response.writeHead(404).end();
+    if (this.#path) delete headers.host;
+    const upstream = forward(node + url.slice(this.#path.length), { method, headers }, (reply) => {
       reply.pipe(response.writeHead(reply.statusCode, reply.headers));
     });
     upstream.on('error', () => response.destroy());
@@ -28,9 +33,11 @@ export class ControlPlane {
     request.pipe(upstream);
   });
 
-  async listen() {
+  /** With a path, the balancer removes it and replaces `Host`, as nginx does. */
+  async listen(path = '') {
+    this.#path = path;
     await once(this.#balancer.listen(0, '127.0.0.1'), 'listening');
-    this.url = `http://127.0.0.1:${this.#balancer.address().port}`;
+    this.url = `http://127.0.0.1:${this.#balancer.address().port}${path}`;
   }
 
   async start(oidc) {
@@ -47,7 +54,7 @@ export class ControlPlane {
     const data = join(this.directory, id);
     const config = JSON.stringify({ id, data, listen: any, rest: any, admin: any, ...more });
     const options = ['--config', this.file(`${id}.yaml`, config), '--log', 'error'];
-    const child = spawn(BINARY, ['bridge', ...options], { stdio: ['ignore', 'pipe', 'inherit'] });
+    const child = spawn(BINARY, ['bridge', ...options], { env: { ...process.env, ...this.env }, stdio: ['ignore', 'pipe', 'inherit'] });
     this.#children.push(child);
     for await (const line of createInterface(child.stdout)) {
       if (line.startsWith('rest ')) this.nodes.push(`http://${line.slice(5)}`);

@@ -15,9 +15,9 @@ export let provider;
 let browser;
 
 /** Starts everything; `settings` is added to the nodes' `oidc`. */
-export async function start({ tls, settings }) {
-  await plane.listen();
-  provider = await startProvider(`${plane.url}/oidc/callback`, tls);
+export async function start({ tls, settings, path, ...options }) {
+  await plane.listen(path);
+  provider = await startProvider(`${plane.url}/oidc/callback`, tls, options);
   await plane.start({
     issuer: provider.issuer,
     clientId: 'rialto',
@@ -93,7 +93,7 @@ export function account(name, more = {}) {
   return provider.accounts.get(name);
 }
 
-async function newPage(context) {
+export async function newPage(context) {
   const page = await (await browser.newContext({ ignoreHTTPSErrors: true })).newPage();
   page.setDefaultTimeout(TIMEOUT_MS);
   context.after(() => page.context().close());
@@ -113,7 +113,7 @@ export async function beginInBrowser(context, path = '/clusters') {
 }
 
 export async function cookies(page) {
-  const all = await page.context().cookies(plane.url);
+  const all = await page.context().cookies(`${plane.url}/`);
   return { cookie: all.map(({ name, value }) => `${name}=${value}`).join('; ') };
 }
 
@@ -127,15 +127,20 @@ export async function signInInBrowser(context, name) {
   return headers;
 }
 
-export async function signInOnCommandLine(context, name) {
+/** Confirms `rialto login` in the web UI, or with `atProvider` by the device flow. */
+export async function signInOnCommandLine(context, name, { atProvider = false } = {}) {
   const login = plane.rialto(name, 'login', '--server', plane.url, '--context', 'work');
+  const way = new RegExp(`${atProvider ? 'Or open' : 'Open'} (\\S+)\nand confirm the code (\\S+)`);
   let prompt = '';
-  while (!prompt.includes('confirm the code') && !prompt.includes('error'))
+  while (!way.test(prompt) && !prompt.includes('error'))
     prompt += await once(login.child.stderr, 'data');
+  const [, url, userCode] = way.exec(prompt) ?? assert.fail(prompt);
   const page = await newPage(context);
-  await page.goto(/^Open (\S+)/.exec(prompt)?.[1] ?? assert.fail(prompt));
-  await page.getByRole('button', { name: 'Continue' }).click();
+  await page.goto(url);
+  if (!atProvider) await page.getByLabel('Code').fill(userCode.toLowerCase());
+  await page.getByRole('button', { name: atProvider ? 'Continue' : 'Confirm' }).click();
   await logIn(page, name);
+  if (!atProvider) await page.getByText(`You are signed in as user:${name}@`).waitFor();
   const { code, stdout, stderr } = await login.done;
   assert.equal(code, 0, stderr);
   assert.match(stdout, new RegExp(`signed in as user:${name}@example.com .* context work`));

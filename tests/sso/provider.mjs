@@ -107,7 +107,7 @@ async function interact(provider, request, response) {
 }
 
 /** `tls` has a key and a certificate; without it, the provider serves plain HTTP. */
-export async function startProvider(redirectUrl, tls) {
+export async function startProvider(redirectUrl, tls, { hasDeviceFlow = true } = {}) {
   const accounts = new Map();
   const entries = new Map();
   const adapter = storage(entries);
@@ -117,6 +117,9 @@ export async function startProvider(redirectUrl, tls) {
       control.dropped += 1;
       return request.socket.destroy();
     }
+    if (!request.headers['user-agent']) return response.writeHead(403).end();
+    if (tls?.requestCert && request.url === '/token' && !request.socket.authorized) return response.writeHead(403).end();
+    if (!hasDeviceFlow && request.url === '/device/auth') return response.writeHead(401).end('{"error": "invalid_client"}');
     if (control.failsRevocations && request.url.endsWith('/revocation'))
       return response.writeHead(503).end();
     if (request.url.startsWith('/interaction/')) return interact(provider, request, response);

@@ -44,7 +44,7 @@ test('a browser signs in with 500 groups and returns to its page', async (contex
 test('`rialto login` saves a session in a context, and `logout` ends it', async (context) => {
   account('bob');
   const rialto = (...words) => plane.rialto('bob', ...words).done;
-  const session = await signInOnCommandLine(context, 'bob');
+  const session = await signInOnCommandLine(context, 'bob', { atProvider: true });
   assert.equal(statSync(plane.contextsFile('bob')).mode & 0o777, 0o600);
   assert.match((await rialto('get', 'rolebindings')).stdout, /platform/);
   assert.match((await rialto('context', 'list')).stdout, /work +\* +http\S+ +user:bob@/);

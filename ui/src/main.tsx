@@ -9,9 +9,10 @@ import { RouterProvider } from '@tanstack/react-router';
 import { StrictMode, useEffect } from 'react';
 import { createRoot } from 'react-dom/client';
 import { PermissionsProvider } from './api/permissions';
-import { ApiError } from './api/request';
+import { ApiError, apiBase } from './api/request';
 import { SessionProvider, useSession } from './api/session';
 import { LiveProvider } from './live/live';
+import { ConfirmLogin } from './pages/access/confirm-login';
 import { SIGN_IN_METHODS, SignIn } from './pages/access/sign-in';
 import { router } from './router';
 import { theme, variables } from './style/theme';
@@ -44,6 +45,7 @@ function Root() {
     client.getMutationCache().clear();
   }, [state.kind]);
   if (state.kind === 'asking') return null;
+  if (location.pathname === `${apiBase()}/login`) return <ConfirmLogin />;
   if (state.kind !== 'in') return <SignIn />;
   return (
     <LiveProvider onUnauthorized={expire}>

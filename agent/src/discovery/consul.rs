@@ -8,7 +8,7 @@ use anyhow::Context;
 use async_trait::async_trait;
 use bytes::Bytes;
 use http::{Method, Response};
-use rialto_wire::web::BaseUrl;
+use rialto_wire::web::{BaseUrl, ConnectionConfig, Connector};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -31,6 +31,8 @@ pub struct ConsulConfig {
     pub token_file: Option<PathBuf>,
     /// CA certificates in PEM. Defaults to the system's.
     pub ca_file: Option<PathBuf>,
+    #[serde(default)]
+    pub connection: ConnectionConfig,
     /// Defaults to that of the agent that is asked.
     pub datacenter: Option<String>,
 }
@@ -42,8 +44,9 @@ impl ConsulConfig {
             return Err(SettingError::Empty { field: "consul.urls", fix });
         }
         let credentials = self.token_file.clone().map_or(Credentials::None, Credentials::Bearer);
-        let client = RegistryClient::new(self.urls.clone(), self.ca_file.clone(), credentials)
-            .with_check(check_leader);
+        let connector = Connector::new(&self.ca_file, &self.connection);
+        let client =
+            RegistryClient::new(self.urls.clone(), connector, credentials).with_check(check_leader);
         let datacenter = self.datacenter.clone().unwrap_or_default();
         let reader =
             ConsulReader { client: client.clone(), datacenter: datacenter.clone(), last: None };

@@ -8,7 +8,7 @@ use anyhow::Context;
 use async_trait::async_trait;
 use http::{Method, StatusCode};
 use rialto_types::duration;
-use rialto_wire::web::BaseUrl;
+use rialto_wire::web::{BaseUrl, ConnectionConfig, Connector};
 use serde::{Deserialize, Serialize};
 
 use crate::discovery::adapter::{
@@ -29,6 +29,8 @@ pub struct EurekaConfig {
     /// Servers that replicate to each other, as in a client's `defaultZone`.
     pub urls: Vec<BaseUrl>,
     pub ca_file: Option<PathBuf>,
+    #[serde(default)]
+    pub connection: ConnectionConfig,
     /// A file with `USER:PASSWORD`.
     pub basic_auth_file: Option<PathBuf>,
     #[serde(default = "poll_interval_default", with = "duration")]
@@ -62,7 +64,8 @@ impl EurekaConfig {
             }
         }
         let credentials = self.basic_auth_file.clone().map(Credentials::Basic).unwrap_or_default();
-        let client = RegistryClient::new(self.urls.clone(), self.ca_file.clone(), credentials);
+        let connector = Connector::new(&self.ca_file, &self.connection);
+        let client = RegistryClient::new(self.urls.clone(), connector, credentials);
         let reader = EurekaReader {
             client: client.clone(),
             poll_interval: self.poll_interval,

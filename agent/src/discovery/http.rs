@@ -12,7 +12,7 @@ use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE};
 use http::{HeaderValue, Method, Request, Response};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use rialto_wire::text_file;
-use rialto_wire::web::{self, BaseUrl};
+use rialto_wire::web::{self, BaseUrl, Connector};
 
 use crate::limits;
 
@@ -33,7 +33,7 @@ pub type ResponseCheck = fn(&Response<Bytes>) -> anyhow::Result<()>;
 #[derive(Debug, Clone)]
 pub struct RegistryClient {
     urls: Vec<BaseUrl>,
-    ca_file: Option<PathBuf>,
+    connector: Connector,
     credentials: Credentials,
     /// The index of the server that responded last.
     preferred: Arc<AtomicUsize>,
@@ -42,8 +42,8 @@ pub struct RegistryClient {
 }
 
 impl RegistryClient {
-    pub fn new(urls: Vec<BaseUrl>, ca_file: Option<PathBuf>, credentials: Credentials) -> Self {
-        Self { urls, ca_file, credentials, preferred: Arc::default(), check: |_| Ok(()) }
+    pub fn new(urls: Vec<BaseUrl>, connector: Connector, credentials: Credentials) -> Self {
+        Self { urls, connector, credentials, preferred: Arc::default(), check: |_| Ok(()) }
     }
 
     pub fn with_check(self, check: ResponseCheck) -> Self {
@@ -90,7 +90,7 @@ impl RegistryClient {
             }
             let request = request.body(body.clone().unwrap_or_default())?;
             let bytes_max = limits::REGISTRY_RESPONSE_BYTES_MAX;
-            let response = web::fetch_up_to(request, self.ca_file.clone(), timeout, bytes_max);
+            let response = web::fetch_up_to(request, self.connector.clone(), timeout, bytes_max);
             let checked = async {
                 let response = response.await?;
                 (self.check)(&response).map(|()| response)

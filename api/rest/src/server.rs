@@ -19,6 +19,7 @@ mod plan;
 mod query;
 mod receive;
 mod response;
+mod reverse_proxy;
 mod review;
 mod rollouts;
 mod rotation;
@@ -113,14 +114,19 @@ pub fn router(backends: Backends, ui: WebUi) -> Router {
         api = api.route(&path, handler);
     }
     let ui = Arc::new(ui);
-    api.route("/api/openapi.json", axum::routing::get(async || axum::Json(openapi())))
+    let external = backends.oidc.methods().oidc;
+    let external = external.and_then(|it| reverse_proxy::ExternalUrl::parse(&it.external_url));
+    let api = api
+        .route("/api/openapi.json", axum::routing::get(async || axum::Json(openapi())))
         .fallback(move |request: Request| {
             let ui = ui.clone();
             async move { ui.serve(&request) }
         })
         .method_not_allowed_fallback(unknown_method)
         .layer(MapResponseLayer::new(security_headers))
-        .with_state(SharedBackends(Arc::new(backends)))
+        .with_state(SharedBackends(Arc::new(backends)));
+    let adapt = from_fn_with_state(Arc::new(external.unwrap_or_default()), reverse_proxy::adapt);
+    Router::new().fallback_service(api).layer(adapt)
 }
 
 /// Sets headers that stop browsers from sniffing the type, sending a referrer, or caching

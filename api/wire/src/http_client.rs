@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use http::{Request, Response};
+use http::{HeaderValue, Request, Response};
 use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper_util::rt::TokioIo;
@@ -21,6 +21,12 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tokio_util::either::Either;
 
+use crate::proxy::HttpProxy;
+
+/// Some firewalls refuse a request without one.
+const USER_AGENT: HeaderValue =
+    HeaderValue::from_static(concat!("rialto/", env!("CARGO_PKG_VERSION")));
+
 /// Everything but the unreserved characters (RFC 3986, 2.3).
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
@@ -31,6 +37,7 @@ pub struct Origin {
     pub host: String,
     pub port: u16,
     pub tls: Option<Arc<ClientConfig>>,
+    pub proxy: Option<&'static HttpProxy>,
 }
 
 /// The step at which a request failed. Callers choose the words.
@@ -52,8 +59,9 @@ impl Origin {
     /// Sends one HTTP/1.1 request, and returns when the response headers have arrived.
     pub fn send(
         &self,
-        request: Request<Bytes>,
+        mut request: Request<Bytes>,
     ) -> BoxFuture<'_, Result<Response<Incoming>, Error>> {
+        request.headers_mut().entry("user-agent").or_insert(USER_AGENT);
         Box::pin(async move {
             let connection = self.connect(|_| Ok(())).await?;
             let handshake = hyper::client::conn::http1::handshake(connection);
@@ -73,8 +81,13 @@ impl Origin {
         &self,
         configure: fn(&TcpStream) -> io::Result<()>,
     ) -> Result<Connection, Error> {
-        let address = (self.host.as_str(), self.port);
-        let stream = TcpStream::connect(address).await.map_err(Error::Connect)?;
+        let Self { host, port, .. } = self;
+        let stream = match self.proxy {
+            Some(proxy) if host.contains(':') => proxy.connect(&format!("[{host}]:{port}")).await,
+            Some(proxy) => proxy.connect(&format!("{host}:{port}")).await,
+            None => TcpStream::connect((host.as_str(), *port)).await,
+        };
+        let stream = stream.map_err(Error::Connect)?;
         configure(&stream).map_err(Error::Connect)?;
         let Some(tls) = self.tls.clone() else { return Ok(TokioIo::new(Either::Left(stream))) };
         let name = ServerName::try_from(self.host.clone()).map_err(Error::ServerName)?;

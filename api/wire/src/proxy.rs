@@ -23,6 +23,8 @@ pub struct HttpProxy {
     address: String,
     /// `USER:PASSWORD` in base64.
     credentials: Option<String>,
+    /// Unset in a control plane node, which reaches the other nodes directly.
+    pub leads_to_control_plane: bool,
     last_warning: Mutex<Option<Instant>>,
 }
 
@@ -121,7 +123,12 @@ impl FromStr for HttpProxy {
             pair.extend((!user.contains(':')).then_some(b':'));
             STANDARD.encode(pair)
         });
-        Ok(Self { address: address.into(), credentials, last_warning: Mutex::default() })
+        Ok(Self {
+            address: address.into(),
+            credentials,
+            leads_to_control_plane: true,
+            last_warning: Mutex::default(),
+        })
     }
 }
 

@@ -10,15 +10,19 @@ use bytes::Bytes;
 use http::uri::Authority;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, Uri};
 use http_body_util::{BodyExt as _, Limited};
-use rustls::pki_types::{CertificateDer, InvalidDnsNameError, ServerName};
+use rustls::pki_types::{CertificateDer, InvalidDnsNameError};
 use rustls::{ClientConfig, RootCertStore};
 use serde::{Deserialize, Serialize};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
-use crate::http_client::{self, Origin, with_query};
+use crate::http_client::{self, with_query};
 use crate::identity::crypto;
 use crate::limits;
+
+mod connector;
+
+pub use connector::{ConnectionConfig, Connector};
 
 /// Why a server's configuration is unusable.
 #[derive(Debug, thiserror::Error)]
@@ -31,25 +35,10 @@ pub enum Error {
         "this machine has no trusted CA certificates; install ca-certificates, or set `caFile`"
     )]
     NoAnchors,
+    #[error("`connection.clientCertificate` cannot be used")]
+    ClientCertificate(#[source] Box<crate::identity::host_cert::Error>),
     #[error(transparent)]
     Url(#[from] InvalidBaseUrl),
-}
-
-/// Returns the origin of a server. With TLS, `host` is verified against the system's roots or those
-/// in `ca_file`.
-pub(crate) fn origin(
-    host: &str,
-    port: u16,
-    is_secure: bool,
-    ca_file: Option<&Path>,
-    protocol: &[u8],
-) -> Result<Origin, Error> {
-    let host = host.trim_matches(['[', ']']).to_owned();
-    if is_secure {
-        ServerName::try_from(host.as_str()).map_err(|source| Error::Host(host.clone(), source))?;
-    }
-    let tls = is_secure.then(|| tls_config(ca_file, protocol)).transpose()?;
-    Ok(Origin { host, port, tls })
 }
 
 /// Verifies servers by host name, with the machine's roots or those of a file.
@@ -105,6 +94,8 @@ pub struct ExternalServer {
     pub headers_file: Option<PathBuf>,
     /// CA certificates in PEM for verifying the server. Defaults to the system's.
     pub ca_file: Option<PathBuf>,
+    #[serde(default)]
+    pub connection: ConnectionConfig,
 }
 
 /// A server's base URL, without a trailing `/`.
@@ -187,6 +178,11 @@ pub enum FetchError {
 }
 
 impl ExternalServer {
+    /// With the defaults for everything else.
+    pub fn new(url: BaseUrl) -> Self {
+        Self { url, headers_file: None, ca_file: None, connection: ConnectionConfig::default() }
+    }
+
     /// Gets the body at `path`, which begins with `/`.
     pub async fn get(&self, path: &str, query: &[(&str, String)]) -> Result<Bytes, FetchError> {
         let request = self.send(Method::GET, with_query(path, query), &[], Bytes::new());
@@ -221,23 +217,30 @@ impl ExternalServer {
         }
         let authority = authority.parse().expect("read from a URL");
         let bytes_max = limits::WEB_RESPONSE_BYTES_MAX;
-        exchange(request, authority, *is_secure, self.ca_file.clone(), bytes_max).await
+        exchange(
+            request,
+            authority,
+            *is_secure,
+            Connector::new(&self.ca_file, &self.connection),
+            bytes_max,
+        )
+        .await
     }
 }
 
 /// Sends a request to its absolute URL, and returns the response whatever its status.
 pub async fn fetch(
     request: Request<Bytes>,
-    ca_file: Option<PathBuf>,
+    connector: Connector,
     limit: Duration,
 ) -> Result<Response<Bytes>, FetchError> {
-    fetch_up_to(request, ca_file, limit, limits::WEB_RESPONSE_BYTES_MAX).await
+    fetch_up_to(request, connector, limit, limits::WEB_RESPONSE_BYTES_MAX).await
 }
 
 /// Like [`fetch`], for a response body of up to `bytes_max`.
 pub async fn fetch_up_to(
     mut request: Request<Bytes>,
-    ca_file: Option<PathBuf>,
+    connector: Connector,
     limit: Duration,
     bytes_max: usize,
 ) -> Result<Response<Bytes>, FetchError> {
@@ -248,7 +251,7 @@ pub async fn fetch_up_to(
         *request.uri_mut() = target.clone().into();
     }
     let is_secure = url.scheme_str() != Some("http");
-    let response = exchange(request, authority, is_secure, ca_file, bytes_max);
+    let response = exchange(request, authority, is_secure, connector, bytes_max);
     timeout(limit, response).await.unwrap_or(Err(FetchError::Timeout(limit)))
 }
 
@@ -256,16 +259,15 @@ async fn exchange(
     mut request: Request<Bytes>,
     authority: Authority,
     is_secure: bool,
-    ca_file: Option<PathBuf>,
+    connector: Connector,
     bytes_max: usize,
 ) -> Result<Response<Bytes>, FetchError> {
     let host = HeaderValue::from_str(authority.as_str()).expect("part of a URL");
     request.headers_mut().entry("host").or_insert(host);
     let port = authority.port_u16().unwrap_or(if is_secure { 443 } else { 80 });
     // Loading the system's roots reads some hundred files.
-    let origin = spawn_blocking(move || {
-        origin(authority.host(), port, is_secure, ca_file.as_deref(), b"http/1.1")
-    });
+    let origin =
+        spawn_blocking(move || connector.origin(authority.host(), port, is_secure, b"http/1.1"));
     let origin = origin.await.expect("it does not panic")?;
     let response = origin.send(request).await.map_err(|error| match error {
         http_client::Error::Connect(error) | http_client::Error::Tls(error) => {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use oauth2::url::{Host, Url};
 use rialto_types::duration;
-use rialto_wire::web::BaseUrl;
+use rialto_wire::web::{BaseUrl, ConnectionConfig, Connector};
 use serde::{Deserialize, Serialize};
 
 use crate::limits;
@@ -22,6 +22,8 @@ pub struct OidcConfig {
     pub client_secret_file: Option<PathBuf>,
     /// CA certificates in PEM for verifying the provider. Defaults to the system's.
     pub ca_file: Option<PathBuf>,
+    #[serde(default)]
+    pub connection: ConnectionConfig,
     /// The address at which browsers reach the web UI.
     pub external_url: BaseUrl,
     /// `openid` is always requested.
@@ -90,6 +92,13 @@ impl OidcConfig {
             return Err(OidcConfigError::RefreshInterval);
         }
         Ok(())
+    }
+
+    /// Unlike collectors and registries, a provider is usually outside the site.
+    pub(crate) fn connector(&self) -> Connector {
+        let mut connector = Connector::new(&self.ca_file, &self.connection);
+        connector.connection.use_proxy.get_or_insert(true);
+        connector
     }
 
     /// The page of the web UI to which the provider returns the browser.

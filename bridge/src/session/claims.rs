@@ -28,6 +28,8 @@ pub(super) enum Purpose {
     Bearer,
     BrowserFlow,
     DeviceFlow,
+    LoginLink,
+    LoginPoll,
     RefreshToken,
 }
 
@@ -39,6 +41,8 @@ impl Purpose {
             Self::Bearer => "bearer session",
             Self::BrowserFlow => "browser sign-in",
             Self::DeviceFlow => "device sign-in",
+            Self::LoginLink => "login link",
+            Self::LoginPoll => "login poll",
             Self::RefreshToken => "refresh token",
         }
     }

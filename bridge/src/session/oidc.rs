@@ -14,8 +14,8 @@ use rialto_control::state::access::oidc::{OidcSession, OidcSessionChange};
 use rialto_control::state::command::Action;
 use rialto_rest::server::{ApiResult, NewSession, OidcApi};
 use rialto_types::api::session::{
-    BearerSession, DeviceAuthorization, DevicePoll, DeviceStatus, OidcCallback, OidcMethod,
-    OidcRedirect, SignInMethods,
+    BearerSession, DeviceAuthorization, DevicePoll, DeviceStatus, LoginConfirmation, LoginOffer,
+    OidcCallback, OidcMethod, OidcRedirect, SignInMethods,
 };
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::Timestamp;
@@ -23,6 +23,7 @@ use rialto_wire::identity::now;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::time::timeout;
 
 use super::attempts::SignInLimiter;
 use super::audit::SignInAudit;
@@ -36,6 +37,8 @@ use super::refresh::Refresher;
 use crate::limits;
 use crate::mutex::lock;
 use crate::node::Node;
+
+mod login;
 
 const BROWSER_METHOD: &str = "OpenID Connect in a browser";
 const DEVICE_METHOD: &str = "OpenID Connect on the command line";
@@ -83,9 +86,14 @@ impl OidcService {
         self.exchanges.try_acquire().map_err(busy)
     }
 
-    fn seal_flow(&self, request: impl Serialize, purpose: Purpose) -> ApiResult<String> {
+    fn seal_flow(
+        &self,
+        request: impl Serialize,
+        csrf: String,
+        purpose: Purpose,
+    ) -> ApiResult<String> {
         let expires = now().plus(limits::OIDC_FLOW_TTL);
-        seal(&self.node, &SignInFlow { request, expires, csrf: random_secret()? }, purpose)
+        seal(&self.node, &SignInFlow { request, expires, csrf }, purpose)
     }
 
     /// Refuses a used flow before its code reaches the provider, which would answer a replay by
@@ -119,25 +127,42 @@ impl OidcService {
         self.open_session(&tokens, Some(&secrets.nonce), csrf).await
     }
 
+    fn admit_device(&self, from: IpAddr) -> ApiResult<SemaphorePermit<'_>> {
+        let mut attempts = lock(&self.device_attempts);
+        attempts.admit(from, Instant::now())?;
+        attempts.record_failure(from, Instant::now());
+        self.permit()
+    }
+
     async fn start_device(&self, from: IpAddr) -> ApiResult<DeviceAuthorization> {
-        {
-            let mut attempts = lock(&self.device_attempts);
-            attempts.admit(from, Instant::now())?;
-            attempts.record_failure(from, Instant::now());
-        }
-        let _permit = self.permit()?;
-        let grant = self.provider()?.authorize_device().await?;
+        let (provider, _permit) = (self.provider()?, self.admit_device(from)?);
+        self.seal_device(&provider.record(provider.authorize_device().await)?)
+    }
+
+    /// Like [`Self::start_device`], but a failure is no problem.
+    async fn offer_device(&self, from: IpAddr) -> Option<DeviceAuthorization> {
+        let (provider, _permit) = (self.provider().ok()?, self.admit_device(from).ok()?);
+        let grant = timeout(limits::LOGIN_DEVICE_WAIT, provider.authorize_device()).await;
+        self.seal_device(&grant.ok()?.ok()?).ok()
+    }
+
+    fn seal_device(&self, grant: &DeviceGrant) -> ApiResult<DeviceAuthorization> {
         let complete = grant.verification_uri_complete().map(|url| url.secret().clone());
         Ok(DeviceAuthorization {
             verification_url: complete.unwrap_or_else(|| grant.verification_uri().to_string()),
             user_code: grant.user_code().secret().clone(),
             expires_in_seconds: grant.expires_in().min(limits::OIDC_FLOW_TTL).as_secs(),
             interval_seconds: grant.interval().min(limits::OIDC_FLOW_TTL).as_secs(),
-            poll: DevicePoll { device_code: self.seal_flow(&grant, Purpose::DeviceFlow)? },
+            poll: DevicePoll {
+                device_code: self.seal_flow(grant, random_secret()?, Purpose::DeviceFlow)?,
+            },
         })
     }
 
     async fn advance_device(&self, poll: DevicePoll) -> ApiResult<DeviceStatus> {
+        if let Some(flow) = unseal(&self.node, &poll.device_code, Purpose::LoginPoll) {
+            return self.advance_login(flow).await;
+        }
         let SignInFlow { request: grant, csrf, .. } =
             self.resume_flow::<DeviceGrant>(Some(&poll.device_code), Purpose::DeviceFlow).await?;
         let _permit = self.permit()?;
@@ -146,8 +171,11 @@ impl OidcService {
             DeviceProgress::SlowDown => return Ok(DeviceStatus::SlowDown),
             DeviceProgress::Granted(tokens) => tokens,
         };
-        let claims = self.open_session(&tokens, None, csrf).await?;
-        let token = format!("{BEARER_PREFIX}{}", seal(&self.node, &claims, Purpose::Bearer)?);
+        self.signed_in(&self.open_session(&tokens, None, csrf).await?)
+    }
+
+    fn signed_in(&self, claims: &SessionClaims) -> ApiResult<DeviceStatus> {
+        let token = format!("{BEARER_PREFIX}{}", seal(&self.node, claims, Purpose::Bearer)?);
         let opened = claims.to_session(&self.node);
         let session = BearerSession { token, actor: opened.actor, expires_at: opened.expires_at };
         Ok(DeviceStatus::SignedIn { session })
@@ -195,7 +223,17 @@ impl OidcApi for OidcService {
         SignInMethods { oidc: external_url.map(|external_url| OidcMethod { external_url }) }
     }
 
-    async fn begin(&self, from: IpAddr) -> ApiResult<(OidcRedirect, String)> {
+    async fn begin(
+        &self,
+        login: Option<LoginConfirmation>,
+        from: IpAddr,
+    ) -> ApiResult<(OidcRedirect, String)> {
+        self.provider()?;
+        let csrf = match login {
+            Some(login) => self.confirmed_secret(login).await,
+            None => random_secret(),
+        };
+        let csrf = self.audit_failure(csrf, DEVICE_METHOD, from).await?;
         let secrets = AuthorizationSecrets {
             state: random_secret()?,
             nonce: random_secret()?,
@@ -203,7 +241,7 @@ impl OidcApi for OidcService {
         };
         let url = self.provider()?.authorization_url(&secrets).await.map_err(Problem::from);
         let url = self.audit_failure(url, BROWSER_METHOD, from).await?;
-        let flow = self.seal_flow(secrets, Purpose::BrowserFlow)?;
+        let flow = self.seal_flow(secrets, csrf, Purpose::BrowserFlow)?;
         Ok((OidcRedirect { authorization_url: url.into() }, flow))
     }
 
@@ -218,6 +256,12 @@ impl OidcApi for OidcService {
         let claims = self.audit_failure(claims, BROWSER_METHOD, from).await?;
         self.audit.success(&claims.user().actor, BROWSER_METHOD, from).await;
         claims.to_cookie(&self.node)
+    }
+
+    async fn begin_login(&self, from: IpAddr) -> ApiResult<LoginOffer> {
+        let reached = self.provider()?.check_reachable().await.map_err(Problem::from);
+        self.audit_failure(reached, DEVICE_METHOD, from).await?;
+        Ok(LoginOffer { web: self.start_login()?, device: self.offer_device(from).await })
     }
 
     async fn begin_device(&self, from: IpAddr) -> ApiResult<DeviceAuthorization> {

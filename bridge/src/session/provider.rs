@@ -74,6 +74,7 @@ struct ProviderMetadata {
     /// RFC 8414. Text, so that an unusable value does not prevent sign-ins.
     revocation_endpoint: Option<String>,
     token_endpoint_auth_methods_supported: Option<Vec<String>>,
+    scopes_supported: Option<Vec<String>>,
 }
 
 /// The secrets of one authorization request.
@@ -160,6 +161,10 @@ impl Provider {
         }
     }
 
+    pub(super) async fn check_reachable(&self) -> Result<(), ProviderError> {
+        self.discover().await.map(drop)
+    }
+
     /// Contacts the provider first, so that the user gets our explanation if it is down.
     pub(super) async fn authorization_url(
         &self,
@@ -170,7 +175,7 @@ impl Provider {
         let verifier = PkceCodeVerifier::new(secrets.pkce_verifier.clone());
         let mut request = client
             .authorize_url(|| CsrfToken::new(secrets.state.clone()))
-            .add_scopes(self.scopes())
+            .add_scopes(self.scopes(&discovery.metadata))
             .set_pkce_challenge(PkceCodeChallenge::from_code_verifier_sha256(&verifier))
             .add_extra_param("nonce", secrets.nonce.as_str());
         for (name, value) in &self.config.authorization_parameters {
@@ -193,6 +198,7 @@ impl Provider {
         self.record(request.request_async(&transport).await.map_err(ProviderError::from))
     }
 
+    /// A failure is no finding, because many providers and clients have no device grant.
     pub(super) async fn authorize_device(&self) -> Result<DeviceGrant, ProviderError> {
         let discovery = self.discovery().await?;
         let endpoint = discovery.metadata.device_authorization_endpoint.clone();
@@ -203,8 +209,8 @@ impl Provider {
         let client =
             client.set_device_authorization_url(DeviceAuthorizationUrl::from_url(endpoint));
         let transport = self.transport();
-        let request = client.exchange_device_code().add_scopes(self.scopes());
-        self.record(request.request_async(&transport).await.map_err(ProviderError::from))
+        let request = client.exchange_device_code().add_scopes(self.scopes(&discovery.metadata));
+        request.request_async(&transport).await.map_err(ProviderError::from)
     }
 
     /// Polls once. The library would poll until the end, so its first pause ends the attempt.
@@ -271,7 +277,7 @@ impl Provider {
         let id_token = id_token.ok_or(ProviderError::IdToken("the provider sent none"))?;
         let claims = self.verify(id_token, nonce).await?;
         let subject = oidc::subject(&claims)?.to_owned();
-        let user = self.user(claims, tokens).await?;
+        let user = self.mapping().user(&self.complete(claims, tokens).await?)?;
         let refresh_token = tokens.refresh_token().cloned().ok_or(ProviderError::NoRefreshToken)?;
         Ok((user, RefreshGrant::new(subject, refresh_token)))
     }
@@ -281,6 +287,7 @@ impl Provider {
         &self,
         tokens: &Tokens,
         subject: &str,
+        known: &UserInfo,
     ) -> Result<UserInfo, ProviderError> {
         let claims = match &tokens.extra_fields().id_token {
             Some(id_token) => self.verify(id_token, None).await?,
@@ -289,7 +296,17 @@ impl Provider {
         if oidc::subject(&claims)? != subject {
             return Err(ClaimError::Subject.into());
         }
-        self.user(claims, tokens).await
+        let claims = self.complete(claims, tokens).await?;
+        // A refreshed ID token needs only the required claims (OpenID Connect Core 1.0, 12.2).
+        if tokens.extra_fields().id_token.is_some() && self.mapping().is_absent(&claims) {
+            self.finding.send_replace(Some(error::unconfirmed_groups()));
+            return Ok(known.clone());
+        }
+        Ok(self.mapping().user(&claims)?)
+    }
+
+    fn mapping(&self) -> ClaimMapping<'_> {
+        ClaimMapping { username: &self.config.username_claim, groups: &self.config.groups_claim }
     }
 
     async fn verify(&self, id_token: &str, nonce: Option<&str>) -> Result<Claims, ProviderError> {
@@ -304,19 +321,17 @@ impl Provider {
     }
 
     /// Asks the UserInfo endpoint for the claims that the ID token lacks.
-    async fn user(&self, mut claims: Claims, tokens: &Tokens) -> Result<UserInfo, ProviderError> {
-        let OidcConfig { username_claim, groups_claim, .. } = &self.config;
-        let mapping = ClaimMapping { username: username_claim, groups: groups_claim };
+    async fn complete(&self, mut claims: Claims, tokens: &Tokens) -> Result<Claims, ProviderError> {
         let discovery = self.discovery().await?;
         let endpoint = discovery.metadata.userinfo_endpoint.as_ref();
-        if let Some(endpoint) = endpoint.filter(|_| !mapping.is_complete(&claims)) {
+        if let Some(endpoint) = endpoint.filter(|_| !self.mapping().is_complete(&claims)) {
             let more = self.transport().user_info(endpoint, tokens.access_token()).await;
             let more = more.inspect_err(|error| self.report(error))?;
             if let Some(more) = more {
                 claims = oidc::merge(claims, more)?;
             }
         }
-        Ok(mapping.user(&claims)?)
+        Ok(claims)
     }
 
     /// Returns a recent discovery, so that a key that the provider withdrew stops working.
@@ -382,7 +397,7 @@ impl Provider {
     }
 
     /// Sets or clears the finding by the result of a grant.
-    fn record<T>(&self, result: Result<T, ProviderError>) -> Result<T, ProviderError> {
+    pub(super) fn record<T>(&self, result: Result<T, ProviderError>) -> Result<T, ProviderError> {
         self.finding.send_replace(result.as_ref().err().and_then(ProviderError::finding));
         result
     }
@@ -391,13 +406,18 @@ impl Provider {
         self.finding.send_replace(error.finding());
     }
 
-    fn scopes(&self) -> Vec<Scope> {
-        let others = self.config.scopes.iter().filter(|scope| *scope != "openid").cloned();
+    /// Google and Cognito reject `offline_access`. Other scopes need not be listed to work.
+    fn scopes(&self, metadata: &ProviderMetadata) -> Vec<Scope> {
+        let is_listed =
+            |scope| metadata.scopes_supported.as_ref().is_none_or(|it| it.contains(scope));
+        let others = self.config.scopes.iter().filter(|scope| *scope != "openid");
+        let others =
+            others.filter(|scope| *scope != "offline_access" || is_listed(*scope)).cloned();
         std::iter::once("openid".to_owned()).chain(others).map(Scope::new).collect()
     }
 
     fn transport(&self) -> ProviderTransport {
-        ProviderTransport::new(self.config.ca_file.clone())
+        ProviderTransport::new(self.config.connector())
     }
 }
 

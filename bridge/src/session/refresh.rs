@@ -106,7 +106,7 @@ impl Refresher {
         let Some(mut grant) = grant else {
             return self.end(id, &session, "its refresh token cannot be decrypted".into()).await;
         };
-        let (groups, failure) = match self.ask_provider(&mut grant).await {
+        let (groups, failure) = match self.ask_provider(&mut grant, &session.user).await {
             Ok(user) if user.actor != session.user.actor => {
                 return self.end(id, &session, "the user's name has changed".into()).await;
             }
@@ -127,10 +127,14 @@ impl Refresher {
         failure.map_or(Ok(()), |error| Err(error.into()))
     }
 
-    async fn ask_provider(&self, grant: &mut RefreshGrant) -> Result<UserInfo, ProviderError> {
+    async fn ask_provider(
+        &self,
+        grant: &mut RefreshGrant,
+        known: &UserInfo,
+    ) -> Result<UserInfo, ProviderError> {
         let exchange = async {
             let tokens = self.provider.refresh(grant).await?;
-            self.provider.identify_again(&tokens, &grant.subject).await
+            self.provider.identify_again(&tokens, &grant.subject, known).await
         };
         let late = || Err(ProviderError::Unavailable("it responds too slowly".into()));
         timeout(limits::OIDC_REFRESH_TIMEOUT, exchange).await.unwrap_or_else(|_| late())

@@ -65,7 +65,7 @@ struct StartOptions {
     )]
     log: String,
     /// An HTTP proxy for connections to the control plane and to other clusters' gateways:
-    /// `http://[USER:PASSWORD@]HOST:PORT`; not for control plane nodes
+    /// `http://[USER:PASSWORD@]HOST:PORT`; a control plane node uses it for its identity provider
     #[arg(long, value_name = "URL", env = "RIALTO_PROXY", hide_env_values = true)]
     proxy: Option<String>,
 }
@@ -215,7 +215,8 @@ fn load_and_run<C: ComponentConfig, F: Future<Output = anyhow::Result<()>>>(
     if reload::phase() == reload::Phase::Starting {
         config::check_files(path, &config)?;
     }
-    if let Some(proxy) = proxy {
+    if let Some(mut proxy) = proxy {
+        proxy.leads_to_control_plane = !C::IS_CONTROL_PLANE;
         proxy.install();
     }
     start_logs(filter);

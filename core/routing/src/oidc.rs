@@ -107,6 +107,12 @@ impl ClaimMapping<'_> {
         find(claims, self.username).is_some() && find(claims, self.groups).is_some()
     }
 
+    /// Whether the claims say nothing about the user. Providers leave out an empty list of groups,
+    /// so a name without groups does say that there are none.
+    pub fn is_absent(self, claims: &Claims) -> bool {
+        find(claims, self.username).is_none() && find(claims, self.groups).is_none()
+    }
+
     /// Leaves out groups that no RoleBinding could name.
     pub fn user(self, claims: &Claims) -> Result<UserInfo, ClaimError> {
         let name = find(claims, self.username).and_then(Value::as_str).unwrap_or_default();

@@ -36,6 +36,9 @@ oidc:
   # The address at which browsers reach the web UI. Defaults to https:// and `api.ingress.host`.
   externalUrl: ""
 
+# A Secret whose key `url` names the HTTP proxy through which the nodes reach the provider.
+proxySecret: ""
+
 # Backups to a separate volume; they need `adminTokenSecret`. Backups contain the keys of all CAs.
 # The PersistentVolumeClaim is kept when the release is uninstalled.
 backup:

@@ -4,6 +4,7 @@
 use std::path::PathBuf;
 
 use rialto_types::resource::policy::url_origin;
+use rialto_wire::web::ConnectionConfig;
 use serde::{Deserialize, Serialize};
 
 /// Stands for every domain name on port 443.
@@ -17,11 +18,16 @@ pub struct JwksConfig {
     pub allowed_origins: Vec<String>,
     /// CA certificates in PEM for verifying these servers. Defaults to the system's.
     pub ca_file: Option<PathBuf>,
+    pub connection: ConnectionConfig,
 }
 
 impl Default for JwksConfig {
     fn default() -> Self {
-        Self { allowed_origins: vec![ANY_HTTPS.into()], ca_file: None }
+        Self {
+            allowed_origins: vec![ANY_HTTPS.into()],
+            ca_file: None,
+            connection: ConnectionConfig::default(),
+        }
     }
 }
 

@@ -296,7 +296,8 @@ impl KeyFetcher {
         }
         let request = http::Request::get(url).header("accept", "application/json");
         let request = request.body(Bytes::new())?;
-        let response = web::fetch(request, self.config.ca_file.clone(), limits::JWKS_FETCH_TIMEOUT);
+        let connector = web::Connector::new(&self.config.ca_file, &self.config.connection);
+        let response = web::fetch(request, connector, limits::JWKS_FETCH_TIMEOUT);
         let response = response.await?;
         if !response.status().is_success() {
             return Err(web::FetchError::Status(response.status()).into());

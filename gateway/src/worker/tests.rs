@@ -626,7 +626,7 @@ impl World {
             sends_early_data: false,
             long_path: None,
             http: rialto_gateway_http::config::HttpConfig::default(),
-            jwks: JwksConfig { allowed_origins: Vec::new(), ca_file: None },
+            jwks: JwksConfig { allowed_origins: Vec::new(), ..JwksConfig::default() },
         }
     }
 

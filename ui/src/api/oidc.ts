@@ -9,10 +9,16 @@ const RETURN_KEY = 'rialto.returnTo';
 export type SignInMethods = components['schemas']['SignInMethods'];
 type OidcRedirect = components['schemas']['OidcRedirect'];
 
-/** Remembers the current page, and sends the browser to the identity provider. */
-export async function beginSingleSignOn(): Promise<void> {
-  const { authorizationUrl } = await call<OidcRedirect>('POST', 'session/oidc');
-  sessionStorage.setItem(RETURN_KEY, location.pathname + location.search);
+/**
+ * Remembers the current page, and sends the browser to the identity provider. With `login`, the
+ * command line shares the session.
+ */
+export async function beginSingleSignOn(
+  login?: components['schemas']['LoginConfirmation'],
+): Promise<void> {
+  const path = login ? 'session/login/confirm' : 'session/oidc';
+  const { authorizationUrl } = await call<OidcRedirect>('POST', path, login);
+  sessionStorage.setItem(RETURN_KEY, location.pathname + (login ? '?confirmed' : location.search));
   location.assign(authorizationUrl);
 }
 

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use http::Method;
 use rialto_types::error::Problem;
-use rialto_wire::web::BaseUrl;
+use rialto_wire::web::{BaseUrl, Connector};
 use serde_json::{Value, json};
 
 use crate::discovery::http::{Credentials, RegistryClient, expect_success, read_secret};
@@ -29,7 +29,8 @@ pub enum Error {
 impl RegistrationClient {
     pub fn new(agent: BaseUrl, token_file: PathBuf, ca_file: Option<PathBuf>) -> Self {
         let credentials = Credentials::Bearer(token_file.clone());
-        Self { client: RegistryClient::new(vec![agent], ca_file, credentials), token_file }
+        let connector = Connector { ca_file, ..Connector::default() };
+        Self { client: RegistryClient::new(vec![agent], connector, credentials), token_file }
     }
 
     /// Registers an instance, or renews its registration.

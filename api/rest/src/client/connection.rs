@@ -15,7 +15,11 @@ use rialto_wire::identity::{ExpectedPeer, TrustBundle};
 
 /// The API server's address and TLS configuration.
 #[derive(Clone)]
-pub struct RestEndpoint(Origin);
+pub struct RestEndpoint {
+    origin: Origin,
+    /// The path under which a reverse proxy serves the API, or empty.
+    prefix: String,
+}
 
 /// Why no response arrived.
 #[derive(Debug, thiserror::Error)]
@@ -42,6 +46,10 @@ impl RestEndpoint {
     pub fn parse(text: &str, tls: Option<Arc<rustls::ClientConfig>>) -> Result<Self, Error> {
         let invalid = || Error::Address(text.to_string());
         let (scheme, rest) = text.trim_end_matches('/').split_once("://").ok_or_else(invalid)?;
+        let (rest, prefix) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+        if prefix.contains(['?', '#']) {
+            return Err(invalid());
+        }
         let (host, port) = match rest.rsplit_once(':') {
             Some(parts) => parts,
             None if scheme == "https" => (rest, "443"),
@@ -49,33 +57,40 @@ impl RestEndpoint {
         };
         let port = port.parse().map_err(|_| invalid())?;
         let host = host.trim_start_matches('[').trim_end_matches(']').to_string();
-        match (scheme, tls) {
-            ("http", _) if is_loopback(&host) => Ok(Self(Origin { host, port, tls: None })),
-            ("http", _) => Err(Error::PlainHttpNotLoopback(host)),
-            ("https", Some(tls)) => Ok(Self(Origin { host, port, tls: Some(tls) })),
-            _ => Err(invalid()),
-        }
+        let tls = match (scheme, tls) {
+            ("http", _) if is_loopback(&host) => None,
+            ("http", _) => return Err(Error::PlainHttpNotLoopback(host)),
+            ("https", Some(tls)) => Some(tls),
+            _ => return Err(invalid()),
+        };
+        Ok(Self { origin: Origin { host, port, proxy: None, tls }, prefix: prefix.into() })
     }
 
     /// Updates the pinned CAs. A server that is verified by host name is not affected.
     pub fn update_pinned_cas(&mut self, bundle: &TrustBundle) {
-        let pinned = self.0.tls.as_mut().filter(|tls| !tls.enable_sni);
+        let pinned = self.origin.tls.as_mut().filter(|tls| !tls.enable_sni);
         if let (Some(tls), Some(newer)) = (pinned, tls_config(bundle)) {
             *tls = newer;
         }
     }
 
     pub fn authority(&self) -> String {
-        let Origin { host, port, .. } = &self.0;
+        let Origin { host, port, .. } = &self.origin;
         if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
     }
 
-    pub async fn send(&self, request: Request<Bytes>) -> Result<Response<Incoming>, Error> {
-        self.0.send(request).await.map_err(|error| match error {
+    pub async fn send(&self, mut request: Request<Bytes>) -> Result<Response<Incoming>, Error> {
+        if !self.prefix.is_empty() {
+            let target = format!("{}{}", self.prefix, request.uri()).parse();
+            *request.uri_mut() = target.map_err(|_| Error::Address(self.to_string()))?;
+        }
+        self.origin.send(request).await.map_err(|error| match error {
             http_client::Error::Connect(error) => Error::Connect(error),
-            http_client::Error::ServerName(_) => Error::Address(self.0.host.clone()),
+            http_client::Error::ServerName(_) => Error::Address(self.origin.host.clone()),
             http_client::Error::Tls(error) => Error::Tls(error),
-            http_client::Error::Exchange(error) if error.is_parse() && self.0.tls.is_none() => {
+            http_client::Error::Exchange(error)
+                if error.is_parse() && self.origin.tls.is_none() =>
+            {
                 Error::TlsRequired
             }
             http_client::Error::Exchange(error) => Error::Exchange(error),
@@ -98,8 +113,8 @@ fn is_loopback(host: &str) -> bool {
 
 impl fmt::Display for RestEndpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let scheme = if self.0.tls.is_some() { "https" } else { "http" };
-        write!(f, "{scheme}://{}", self.authority())
+        let scheme = if self.origin.tls.is_some() { "https" } else { "http" };
+        write!(f, "{scheme}://{}{}", self.authority(), self.prefix)
     }
 }
 

@@ -2,11 +2,15 @@
 
 use http::Method;
 use rialto_types::api::Precondition;
-use rialto_types::api::session::{DeviceAuthorization, DevicePoll, DeviceStatus};
+use rialto_types::api::session::{DeviceAuthorization, DevicePoll, DeviceStatus, LoginOffer};
 
 use super::{ClientResult, NO_BODY, RestClient, WriteOptions};
 
 impl RestClient {
+    pub async fn begin_login(&self) -> ClientResult<LoginOffer> {
+        self.write(Method::POST, "/api/v1/session/login", NO_BODY, &WriteOptions::default()).await
+    }
+
     pub async fn begin_device_sign_in(&self) -> ClientResult<DeviceAuthorization> {
         self.write(Method::POST, "/api/v1/session/device", NO_BODY, &WriteOptions::default()).await
     }

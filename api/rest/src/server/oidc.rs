@@ -1,5 +1,5 @@
-//! Single sign-on by OpenID Connect: the authorization code flow for browsers, and the device flow
-//! for the command line.
+//! Single sign-on by OpenID Connect: the authorization code flow for browsers. The command line is
+//! confirmed by such a sign-in, or by the device flow.
 //!
 //! The identity provider returns the browser to a page of the web UI, which posts the parameters
 //! here. That request is same-site, so it carries `SameSite=Strict` cookies, and the API never
@@ -15,12 +15,13 @@ use axum::http::HeaderMap;
 use axum::http::header::SET_COOKIE;
 use axum::response::{IntoResponse as _, Json};
 use rialto_types::api::session::{
-    DeviceAuthorization, DevicePoll, DeviceStatus, OidcCallback, OidcRedirect, SignInMethods,
+    DeviceAuthorization, DevicePoll, DeviceStatus, LoginConfirmation, LoginOffer, OidcCallback,
+    OidcRedirect, SignInMethods,
 };
 
 use super::query::{NoQuery, StrictQuery};
 use super::response::{ApiResult, HandlerResult, JsonBody};
-use super::session::{self, NewSession, SameOriginPeer};
+use super::session::{self, NewSession, RestPeer, SameOriginPeer};
 use crate::limits;
 
 /// Ties a callback to the browser that began the sign-in.
@@ -32,7 +33,12 @@ pub trait OidcApi: Debug + Send + Sync {
     fn methods(&self) -> SignInMethods;
 
     /// Returns where to send the browser, and a sealed value that it must bring back.
-    async fn begin(&self, from: IpAddr) -> ApiResult<(OidcRedirect, String)>;
+    /// With `login`, the command line shares the session.
+    async fn begin(
+        &self,
+        login: Option<LoginConfirmation>,
+        from: IpAddr,
+    ) -> ApiResult<(OidcRedirect, String)>;
 
     async fn finish(
         &self,
@@ -40,6 +46,8 @@ pub trait OidcApi: Debug + Send + Sync {
         sealed_flow: Option<&str>,
         from: IpAddr,
     ) -> ApiResult<NewSession>;
+
+    async fn begin_login(&self, from: IpAddr) -> ApiResult<LoginOffer>;
 
     async fn begin_device(&self, from: IpAddr) -> ApiResult<DeviceAuthorization>;
 
@@ -57,9 +65,30 @@ pub(super) async fn begin(
     _: StrictQuery<NoQuery>,
     SameOriginPeer(peer): SameOriginPeer,
 ) -> HandlerResult {
-    let (redirect, flow) = api.begin(peer.address).await?;
+    redirect(api, None, peer).await
+}
+
+pub(super) async fn confirm_login(
+    api: Backend,
+    _: StrictQuery<NoQuery>,
+    SameOriginPeer(peer): SameOriginPeer,
+    body: JsonBody<LoginConfirmation>,
+) -> HandlerResult {
+    redirect(api, Some(body?.0), peer).await
+}
+
+async fn redirect(api: Backend, login: Option<LoginConfirmation>, peer: RestPeer) -> HandlerResult {
+    let (redirect, flow) = api.begin(login, peer.address).await?;
     let cookie = session::set_cookie(FLOW_COOKIE_NAME, &flow, limits::OIDC_FLOW_TTL, peer);
     Ok(([(SET_COOKIE, cookie)], Json(redirect)).into_response())
+}
+
+pub(super) async fn begin_login(
+    api: Backend,
+    _: StrictQuery<NoQuery>,
+    SameOriginPeer(peer): SameOriginPeer,
+) -> HandlerResult<Json<LoginOffer>> {
+    Ok(Json(api.begin_login(peer.address).await?))
 }
 
 pub(super) async fn finish(

@@ -19,6 +19,7 @@ use bytes::Bytes;
 use rialto_types::error::{Code, Problem};
 
 use super::response::ApiError;
+use super::reverse_proxy::BasePath;
 
 /// The placeholder for the nonce in `index.html`.
 const NONCE_PLACEHOLDER: &str = "__RIALTO_NONCE__";
@@ -89,7 +90,9 @@ impl WebUi {
         let is_file = name.rsplit('/').next().is_some_and(|last| last.contains('.'));
         match (self.files.get(name), self.files.get(INDEX)) {
             (Some(bytes), _) if name != INDEX => self.serve_file(name, bytes, request.headers()),
-            (_, Some(index)) if name == INDEX || !is_file => serve_index(index),
+            (_, Some(index)) if name == INDEX || !is_file => {
+                serve_index(index, request.extensions().get())
+            }
             _ => not_found(path, "the web UI has no such file; open `/`"),
         }
     }
@@ -123,7 +126,7 @@ fn not_found(path: &str, hint: &str) -> Response {
 }
 
 /// Serves `index.html` with a fresh nonce, so that injected scripts do not run.
-fn serve_index(index: &Bytes) -> Response {
+fn serve_index(index: &Bytes, base: Option<&BasePath>) -> Response {
     let mut random = [0; 16];
     if aws_lc_rs::rand::fill(&mut random).is_err() {
         let problem = Problem::new(Code::Internal, "the system gives no random bytes");
@@ -131,6 +134,8 @@ fn serve_index(index: &Bytes) -> Response {
     }
     let nonce = URL_SAFE_NO_PAD.encode(random);
     let text = String::from_utf8_lossy(index).replace(NONCE_PLACEHOLDER, &nonce);
+    let base = format!("<base href=\"{}/\"", base.map_or("", |base| &base.0));
+    let text = text.replacen("<base href=\"/\"", &base, 1);
     let policy = format!(
         "default-src 'none'; script-src 'self' 'nonce-{nonce}'; style-src 'self' 'nonce-{nonce}'; \
          img-src 'self' data:; font-src 'self'; connect-src 'self'; base-uri 'self'; \

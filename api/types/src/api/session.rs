@@ -121,6 +121,27 @@ pub struct DeviceAuthorization {
     pub poll: DevicePoll,
 }
 
+/// The ways to confirm one sign-in of the command line. The user chooses, so poll both.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct LoginOffer {
+    /// In the web UI.
+    pub web: DeviceAuthorization,
+    /// At the identity provider, if it lets Rialto use the device flow.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub device: Option<DeviceAuthorization>,
+}
+
+/// A browser's confirmation of a sign-in of the command line.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct LoginConfirmation {
+    /// The query parameter `request` of the `verificationUrl`.
+    pub request: String,
+    /// As the user has typed it.
+    pub user_code: String,
+}
+
 /// Asks whether the user has confirmed a sign-in.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]

@@ -54,7 +54,7 @@ impl AnchorProof {
 
 /// The CA certificates of the node whose admin port is `url`.
 pub async fn fetch(url: web::BaseUrl, token: &str) -> Result<TrustBundle, Error> {
-    let site = ExternalServer { url, headers_file: None, ca_file: None };
+    let site = ExternalServer::new(url);
     let nonce = hex(&rand::random::<[u8; 16]>());
     let body = site.get(PATH, &[("nonce", nonce.clone())]).await.map_err(Error::Fetch)?;
     let unreadable = |error| Error::Fetch(web::FetchError::Body(Box::new(error)));

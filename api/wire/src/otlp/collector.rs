@@ -7,6 +7,8 @@ use std::str::FromStr;
 use http::Uri;
 use serde::{Deserialize, Serialize};
 
+use crate::web::ConnectionConfig;
+
 /// Where traces and logs go.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -25,6 +27,8 @@ pub struct OtlpCollector {
     pub headers_file: Option<PathBuf>,
     /// CA certificates in PEM for verifying the collector. Defaults to the system's.
     pub ca_file: Option<PathBuf>,
+    #[serde(default)]
+    pub connection: ConnectionConfig,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,6 +59,7 @@ impl OtlpCollector {
             compression: Compression::default(),
             headers_file: None,
             ca_file: None,
+            connection: ConnectionConfig::default(),
         }
     }
 }

@@ -58,8 +58,15 @@ pub(super) enum OtlpTransport {
 
 impl OtlpTransport {
     pub(super) fn new(collector: &OtlpCollector) -> Result<Self, web::Error> {
-        let OtlpCollector { endpoint, path_prefix, compression, headers_file, ca_file, .. } =
-            collector.clone();
+        let OtlpCollector {
+            endpoint,
+            path_prefix,
+            compression,
+            headers_file,
+            ca_file,
+            connection,
+            ..
+        } = collector.clone();
         // For either protocol, this finds a `caFile` that cannot be used.
         let client = Grpc::new(channel(collector)?);
         Ok(match (collector.protocol, compression) {
@@ -70,7 +77,10 @@ impl OtlpTransport {
             }
             (OtlpProtocol::Http, _) => {
                 let url = format!("{endpoint}/{}", path_prefix.trim_matches('/')).try_into()?;
-                Self::Http { site: ExternalServer { url, headers_file, ca_file }, compression }
+                Self::Http {
+                    site: ExternalServer { url, headers_file, ca_file, connection },
+                    compression,
+                }
             }
         })
     }
@@ -122,14 +132,21 @@ fn channel(collector: &OtlpCollector) -> Result<Channel, web::Error> {
         CollectorAddress::Unix(path) => return Ok(transport::connect_local(path.clone())),
         CollectorAddress::Tcp { is_secure, host, port } => (*is_secure, host, *port),
     };
-    let server = web::origin(host, port, is_secure, collector.ca_file.as_deref(), transport::ALPN)?;
+    let connector = web::Connector::new(&collector.ca_file, &collector.connection);
+    let name = host.clone();
+    // Each connection reads the files again, so that a renewed certificate needs no restart.
+    let server = move || connector.origin(&name, port, is_secure, transport::ALPN);
+    server()?;
     let origin = collector.endpoint.to_string().parse().expect("read from such an address");
     // Scheme `http`: to tonic `https` would mean its own TLS.
     let endpoint = Endpoint::from_shared(format!("http://{host}:{port}")).expect("the same");
     let endpoint = endpoint.origin(origin).connect_timeout(limits::CONNECT_TIMEOUT);
     Ok(endpoint.connect_with_connector_lazy(service_fn(move |_| {
         let server = server.clone();
-        async move { server.connect(detect_dead_peer).await }
+        async move {
+            let server = tokio::task::spawn_blocking(server).await??;
+            Ok::<_, tower::BoxError>(server.connect(detect_dead_peer).await?)
+        }
     })))
 }
 

@@ -75,7 +75,7 @@ pub fn connect_pinned(
 /// Only the control plane is behind the proxy. An agent is in the same site as its clients.
 fn proxy_for(server: &ExpectedPeer) -> Option<&'static HttpProxy> {
     let is_control_plane = matches!(server, ExpectedPeer::Component { role: Role::Member, .. });
-    HttpProxy::installed().filter(|_| is_control_plane)
+    HttpProxy::installed().filter(|proxy| is_control_plane && proxy.leads_to_control_plane)
 }
 
 /// A channel over a Unix socket.

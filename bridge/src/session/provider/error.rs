@@ -112,6 +112,13 @@ impl From<ProviderError> for Problem {
     }
 }
 
+pub(super) fn unconfirmed_groups() -> Finding {
+    let text = "the identity provider names neither user nor groups in a refresh, so sessions \
+                keep the groups of their sign-in";
+    Finding::new("single sign-on", FindingLevel::Warning, text)
+        .with_fix("let the provider send both claims in every ID token, or from UserInfo")
+}
+
 /// Shortens text from outside to one line for messages and the audit log.
 pub(super) fn quote(text: &str) -> String {
     text.chars().filter(|it| !it.is_control()).take(limits::OIDC_QUOTED_CHARS_MAX).collect()

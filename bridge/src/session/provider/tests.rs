@@ -225,8 +225,14 @@ async fn only_a_verdict_on_the_user_ends_a_session() {
     let tokens = provider.refresh(&mut grant).await.expect("tokens");
     assert_eq!(grant.refresh_token.secret(), "new");
     responses.set("/me", 200, json!({ "sub": "1", "email": "a@example.com", "groups": ["bank"] }));
-    assert_eq!(provider.identify_again(&tokens, "1").await.expect("a user").groups, ["bank"]);
-    assert_eq!(provider.identify_again(&tokens, "2").await, Err(ClaimError::Subject.into()));
+    assert_eq!(
+        provider.identify_again(&tokens, "1", &UserInfo::default()).await.expect("a user").groups,
+        ["bank"]
+    );
+    assert_eq!(
+        provider.identify_again(&tokens, "2", &UserInfo::default()).await,
+        Err(ClaimError::Subject.into())
+    );
 }
 
 #[tokio::test]
@@ -326,5 +332,37 @@ async fn an_unconfirmed_session_is_suspended_until_a_refresh_succeeds() {
         assert!(!grant.is_suspended(at(seconds - 1)) && grant.is_suspended(at(seconds)), "{error}");
         grant.record(None, at(seconds));
         assert!(!grant.is_suspended(at(2 * seconds)));
+    }
+}
+
+#[tokio::test]
+async fn a_refresh_keeps_the_groups_only_if_it_says_nothing_about_the_user() {
+    let fixture = Fixture::start().await;
+    let Fixture { provider, responses, key } = &fixture;
+    let mut claims = fixture.claims();
+    let known = fixture.sign_in(&key.sign(&claims)).await.expect("a user");
+    let mut grant = RefreshGrant::new("1".into(), RefreshToken::new("old".into()));
+    responses.set("/me", 200, json!({ "sub": "1" }));
+    for (removed, is_kept) in [("groups", false), ("email", true)] {
+        claims.as_object_mut().expect("an object").remove(removed);
+        let mut body = tokens(Some(&key.sign(&claims)));
+        body["expires_in"] = "3599".into();
+        responses.set("/token", 200, body);
+        let tokens = provider.refresh(&mut grant).await.expect("tokens");
+        let user = provider.identify_again(&tokens, "1", &known).await.expect("a user");
+        assert_eq!((user == known, provider.finding.borrow().is_some()), (is_kept, is_kept));
+    }
+}
+
+#[tokio::test]
+async fn offline_access_is_not_requested_from_a_provider_that_lists_only_other_scopes() {
+    let fixture = Fixture::start().await;
+    for (listed, count) in
+        [(json!(null), 4), (json!(["offline_access"]), 4), (json!(["openid"]), 3)]
+    {
+        let mut metadata = fixture.metadata();
+        metadata["scopes_supported"] = listed;
+        let metadata = serde_json::from_value(metadata).expect("metadata");
+        assert_eq!(fixture.provider.scopes(&metadata).len(), count);
     }
 }

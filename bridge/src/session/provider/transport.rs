@@ -1,6 +1,5 @@
 //! HTTP requests to the identity provider. Redirects are not followed.
 
-use std::path::PathBuf;
 use std::sync::Mutex;
 use std::time::Duration;
 
@@ -18,15 +17,15 @@ use crate::limits;
 use crate::mutex::lock;
 
 pub(super) struct ProviderTransport {
-    ca_file: Option<PathBuf>,
+    connector: web::Connector,
     timeout: Duration,
     /// The last failure, which the library's device polling does not report.
     failure: Mutex<Option<ProviderError>>,
 }
 
 impl ProviderTransport {
-    pub(super) fn new(ca_file: Option<PathBuf>) -> Self {
-        Self { ca_file, timeout: limits::OIDC_REQUEST_TIMEOUT, failure: Mutex::default() }
+    pub(super) fn new(connector: web::Connector) -> Self {
+        Self { connector, timeout: limits::OIDC_REQUEST_TIMEOUT, failure: Mutex::default() }
     }
 
     pub(super) fn with_timeout(self, timeout: Duration) -> Self {
@@ -58,7 +57,7 @@ impl ProviderTransport {
         let url = request.uri().to_string();
         let is_oauth = request.method() == "POST";
         let response =
-            web::fetch(request.map(Into::into), self.ca_file.clone(), self.timeout).await;
+            web::fetch(request.map(Into::into), self.connector.clone(), self.timeout).await;
         let response = response.map_err(|error| unavailable(&url, Chain(&error)))?;
         let status = response.status();
         let has_code = || {
@@ -75,7 +74,8 @@ impl ProviderTransport {
         if status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS {
             return Err(unavailable(&url, web::FetchError::Status(status)));
         }
-        Ok(response.map(Into::into))
+        let repaired = is_oauth.then(|| with_numeric_times(response.body())).flatten();
+        Ok(response.map(|body| repaired.unwrap_or_else(|| body.into())))
     }
 }
 
@@ -88,6 +88,17 @@ impl<'c> AsyncHttpClient<'c> for ProviderTransport {
             self.send(request).await.inspect_err(|error| *lock(&self.failure) = Some(error.clone()))
         })
     }
+}
+
+/// Some providers send seconds as text, which the library rejects.
+fn with_numeric_times(body: &[u8]) -> Option<Vec<u8>> {
+    let mut fields: Claims = serde_json::from_slice(body).ok()?;
+    for name in ["expires_in", "interval"] {
+        if let Some(seconds) = fields.get(name).and_then(|it| it.as_str()?.parse::<u64>().ok()) {
+            fields.insert(name.into(), seconds.into());
+        }
+    }
+    serde_json::to_vec(&fields).ok()
 }
 
 fn get_request(url: &str, token: Option<&AccessToken>) -> Result<HttpRequest, ProviderError> {

@@ -1,4 +1,4 @@
-//! `login` and `logout`: single sign-on by the device flow, with the session kept in a context.
+//! `login` and `logout`: single sign-on, with the session kept in a context.
 
 use std::time::Duration;
 
@@ -36,16 +36,7 @@ pub struct Logout {
 pub(super) async fn login(Login { connection }: Login) -> Result<Exit, CliError> {
     let (name, context) = connection.session_context(&Contexts::load()?);
     let client = connection.client_for(&context, String::new())?;
-    let authorization = client.begin_device_sign_in().await?;
-    let url = print::one_line(&authorization.verification_url);
-    let code = print::one_line(&authorization.user_code);
-    print::note(&format!("Open {url}\nand confirm the code {code}"));
-    let lifetime = Duration::from_secs(authorization.expires_in_seconds);
-    let session = timeout(lifetime, wait_for_session(&client, &authorization)).await;
-    let session = session.map_err(|_| {
-        CliError::new(Exit::TimedOut, "the sign-in was not confirmed in time")
-            .with_hint("run `rialto login` again")
-    })??;
+    let session = sign_in(&client).await?;
     let BearerSession { actor, expires_at, .. } = &session;
     let message = format!("signed in as {actor} until {expires_at}, in context {name}\n");
     Contexts::update(|all| {
@@ -61,6 +52,33 @@ pub(super) async fn login(Login { connection }: Login) -> Result<Exit, CliError>
         print::warnings(["commands use RIALTO_TOKEN_FILE or `--token-file` instead, while set"]);
     }
     Ok(Exit::Done)
+}
+
+async fn sign_in(client: &RestClient) -> Result<BearerSession, CliError> {
+    let (first, second) = match client.begin_login().await {
+        Ok(offer) => (offer.web, offer.device),
+        // An earlier release has only the device flow.
+        Err(Error::Refused(problem)) if problem.code == Code::PathUnknown => {
+            (client.begin_device_sign_in().await?, None)
+        }
+        Err(error) => return Err(error.into()),
+    };
+    let steps = |way: &DeviceAuthorization| {
+        let (url, code) = (print::one_line(&way.verification_url), print::one_line(&way.user_code));
+        format!("{url}\nand confirm the code {code}")
+    };
+    let alternative = second.as_ref().map(|way| format!("\n\nOr open {}", steps(way)));
+    print::note(&format!("Open {}{}", steps(&first), alternative.unwrap_or_default()));
+    let wait = async |way: Option<&DeviceAuthorization>| {
+        let lifetime = Duration::from_secs(way?.expires_in_seconds);
+        timeout(lifetime, wait_for_session(client, way?)).await.ok()
+    };
+    let expired = CliError::new(Exit::TimedOut, "the sign-in was not confirmed in time");
+    tokio::select! {
+        Some(result) = wait(Some(&first)) => result,
+        Some(result) = wait(second.as_ref()) => result,
+        else => Err(expired.with_hint("run `rialto login` again")),
+    }
 }
 
 /// Keeps polling through an outage of the provider or a node, and reports it once.

@@ -14,6 +14,7 @@ use serde::de::DeserializeOwned;
 pub(super) trait ComponentConfig: DeserializeOwned {
     /// The components that must be ready before a reload takes effect; 0 if there is no reload.
     const RELOADED_COMPONENTS: u32 = 0;
+    const IS_CONTROL_PLANE: bool = false;
 
     /// Validates the configuration as a start would.
     fn check(&self) -> anyhow::Result<()>;
@@ -25,6 +26,8 @@ pub(super) trait ComponentConfig: DeserializeOwned {
 }
 
 impl ComponentConfig for rialto_bridge::Config {
+    const IS_CONTROL_PLANE: bool = true;
+
     fn check(&self) -> anyhow::Result<()> {
         Ok(self.validate()?)
     }

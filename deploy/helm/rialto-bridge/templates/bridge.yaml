@@ -128,6 +128,9 @@ spec:
         args: [bridge, --config, /etc/rialto/$(POD).yaml, --log, {{ .Values.log | quote }}]
         env:
         - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+        {{- with .Values.proxySecret }}
+        - {name: RIALTO_PROXY, valueFrom: {secretKeyRef: {name: {{ . | quote }}, key: url}}}
+        {{- end }}
         ports:
         - {name: grpc, containerPort: 7600}
         - {name: admin, containerPort: 7602}

@@ -98,7 +98,7 @@ impl KeyServer {
     }
 
     fn config(&self) -> JwksConfig {
-        JwksConfig { allowed_origins: vec![self.origin()], ca_file: None }
+        JwksConfig { allowed_origins: vec![self.origin()], ..JwksConfig::default() }
     }
 
     fn provider(&self) -> Value {

@@ -20,7 +20,8 @@ fn by_default_only_domain_names_on_the_https_port_are_allowed() {
 
 #[test]
 fn listed_origins_replace_the_default() {
-    let listing = |origin: &str| JwksConfig { allowed_origins: vec![origin.into()], ca_file: None };
+    let listing =
+        |origin: &str| JwksConfig { allowed_origins: vec![origin.into()], ..JwksConfig::default() };
     let config = listing("http://id.example:8080");
     assert_eq!(config.invalid_origin(), None);
     assert!(config.allows("http://id.example:8080/keys"));

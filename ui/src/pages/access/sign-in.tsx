@@ -13,7 +13,7 @@ import mark from '../../style/mark.svg';
 /** The key of the only query that needs no session. */
 export const SIGN_IN_METHODS = 'session/methods';
 
-function SignInError({ problem }: { problem: Problem }) {
+export function SignInError({ problem }: { problem: Problem }) {
   return (
     <div role="alert">
       <Note level="failing" title={problem.title}>

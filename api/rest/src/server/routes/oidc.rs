@@ -2,8 +2,8 @@
 
 use http::Method;
 use rialto_types::api::session::{
-    BrowserSession, DeviceAuthorization, DevicePoll, DeviceStatus, OidcCallback, OidcRedirect,
-    SignInMethods,
+    BrowserSession, DeviceAuthorization, DevicePoll, DeviceStatus, LoginConfirmation, LoginOffer,
+    OidcCallback, OidcRedirect, SignInMethods,
 };
 
 use super::{ApiRoutes, read_op};
@@ -26,6 +26,15 @@ pub(super) fn add(routes: &mut ApiRoutes) {
         .body(BodySchema::of::<OidcCallback>())
         .response::<BrowserSession>(200);
     routes.add(oidc::finish, Requirement::Nothing, operation);
+    let operation = post("/api/v1/session/login", "beginLogin")
+        .summary("Begins a single sign-on of the command line, with any identity provider.")
+        .response::<LoginOffer>(200);
+    routes.add(oidc::begin_login, Requirement::Nothing, operation);
+    let operation = post("/api/v1/session/login/confirm", "confirmLogin")
+        .summary("Begins a browser's single sign-on whose session the command line shares.")
+        .body(BodySchema::of::<LoginConfirmation>())
+        .response::<OidcRedirect>(200);
+    routes.add(oidc::confirm_login, Requirement::Nothing, operation);
     let operation = post("/api/v1/session/device", "beginDeviceSignIn")
         .summary("Begins a single sign-on that the user confirms in any browser.")
         .response::<DeviceAuthorization>(200);

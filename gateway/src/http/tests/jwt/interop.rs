@@ -57,7 +57,7 @@ impl TlsKeyServer {
 
     fn config(&self, trusted: &Self) -> JwksConfig {
         let ca_file = Some(trusted.certificate.path().to_owned());
-        JwksConfig { allowed_origins: vec![self.origin.clone()], ca_file }
+        JwksConfig { allowed_origins: vec![self.origin.clone()], ca_file, ..JwksConfig::default() }
     }
 
     fn provider(&self) -> Value {
