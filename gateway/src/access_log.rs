@@ -88,6 +88,7 @@ pub struct EdgeRecord {
     pub host: Option<String>,
     /// The rule of the Gateway that matched a request.
     pub rule: Option<String>,
+    pub request_id: Option<String>,
     /// Whether the edge selected a backend. If not, the entry's service is the Gateway's name.
     pub is_forwarded: bool,
 }

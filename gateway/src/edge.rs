@@ -94,6 +94,7 @@ struct EdgeClient {
     server_name: Option<String>,
     /// Whether the edge terminates TLS.
     is_tls: bool,
+    is_postgres: bool,
     /// `None` for HTTP, where each request has its own.
     backend: Option<(ServiceName, u16)>,
 }
@@ -272,6 +273,7 @@ impl EdgeView {
             port,
             server_name: None,
             is_tls: false,
+            is_postgres: false,
             backend: None,
         })
     }
@@ -304,7 +306,17 @@ impl Grant for EdgeClient {
     fn on_start(&self, flow: &mut FlowInfo) {
         let host = self.server_name.clone();
         let is_forwarded = self.backend.is_some();
-        flow.edge = Some(Box::new(EdgeRecord { port: self.port, host, rule: None, is_forwarded }));
+        flow.edge = Some(Box::new(EdgeRecord {
+            port: self.port,
+            host,
+            rule: None,
+            request_id: None,
+            is_forwarded,
+        }));
+    }
+
+    fn owes_ssl_request(&self) -> bool {
+        self.is_postgres && !self.is_tls
     }
 
     fn recheck(&self, tables: &Tables) -> Result<(), Revocation> {

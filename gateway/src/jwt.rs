@@ -32,7 +32,7 @@ use keys::{KeyRefresh, KeySource};
 
 /// The headers of a request, as far as they carry a token.
 pub(crate) trait AuthorizationHeader {
-    fn bearer_token(&self) -> Result<&str, TokenError>;
+    fn bearer_token(&self, cookie: Option<&str>) -> Result<&str, TokenError>;
 }
 
 /// One worker's access to the gateway's keys.
@@ -96,7 +96,7 @@ impl TokenVerifier {
         })?;
         // Logout and event tokens are signed with the same keys (RFC 8725, 3.11).
         let media_type = signed.media_type.trim_start_matches("application/");
-        if media_type.ends_with("+jwt") && media_type != "at+jwt" {
+        if media_type.ends_with("+jwt") && media_type.rsplit('-').next() != Some("at+jwt") {
             return Err(TokenError::Malformed);
         }
         let claims = Rc::new(signed.claims);
@@ -137,7 +137,7 @@ impl<'a> RequestToken<'a> {
 
 impl VerifiedClaims for RequestToken<'_> {
     fn claims(&self, provider: &JwtProvider) -> Result<Rc<Claims>, TokenError> {
-        let token = self.headers.bearer_token()?;
+        let token = self.headers.bearer_token(provider.cookie.as_deref())?;
         let source = self.verifier.keys.source(provider).ok_or(TokenError::NoKeys)?;
         let on_unknown_key = |version| {
             let mut refreshes = self.refreshes.borrow_mut();

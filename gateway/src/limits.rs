@@ -219,6 +219,8 @@ pub(crate) const RELOAD_CONNECT_TIME_MAX: Duration = Duration::from_secs(3);
 pub(crate) const RELOAD_CATCH_UP_TIME_MAX: Duration = Duration::from_secs(12);
 /// The drain during which nothing serves a machine's new calls. Ordinary requests finish in it.
 pub(crate) const UNSERVED_DRAIN_TIME: Duration = Duration::from_secs(2);
+/// How much of a client's own request ID is logged: more than any usual format has.
+pub(crate) const EDGE_REQUEST_ID_BYTES_MAX: usize = 128;
 /// The largest `tunnel.outageMax`. Waiting flows hold their memory and their permits.
 pub(crate) const OUTAGE_CONFIGURED_MAX: Duration = Duration::from_secs(600);
 /// A connection that has been idle for this long is left out of metrics and reports.

@@ -27,7 +27,7 @@ pub(crate) mod inbound;
 pub(crate) mod outbound;
 pub(crate) mod server_name;
 
-pub(crate) use server_name::peek_server_name;
+pub(crate) use server_name::{accept_ssl_request, peek_server_name};
 
 /// The result of relaying a connection that an endpoint accepted.
 type RelayResult = Result<(), TcpRelayError>;

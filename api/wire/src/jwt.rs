@@ -72,7 +72,9 @@ impl KeySet {
         signature_only.validate_exp = false;
         signature_only.validate_aud = false;
         let named = || self.keys.iter().filter(|key| header.kid.is_none() || header.kid == key.id);
-        let usable = named().filter(|key| key.allows(header.alg));
+        // A key need not have an ID (RFC 7517, 4.5).
+        let unnamed = self.keys.iter().filter(|key| header.kid.is_some() && key.id.is_none());
+        let usable = named().chain(unnamed).filter(|key| key.allows(header.alg));
         let decoded = usable.take(limits::JWT_KEYS_TRIED_MAX).find_map(|key| {
             jsonwebtoken::decode::<Map<String, Value>>(token, &key.key, &signature_only).ok()
         });
@@ -95,11 +97,17 @@ impl From<KeySetDocument> for KeySet {
 
 impl PublicKey {
     fn parse(key: &Value) -> Option<Self> {
+        let operations = key["key_ops"].as_array();
+        let verifies =
+            operations.is_none_or(|all| all.iter().any(|it| it == "verify" || it == "sign"));
+        let has_known_curve = key["kty"] == "RSA"
+            || matches!(key["crv"].as_str(), Some("P-256" | "P-384" | "Ed25519"));
         let jwk = Jwk::deserialize(with_canonical_numbers(key)).ok()?;
         let key = DecodingKey::from_jwk(&jwk).ok()?;
         let common = jwk.common;
         let signs = common.public_key_use.is_none_or(|it| it == PublicKeyUse::Signature);
-        let is_usable = signs && key.family() != AlgorithmFamily::Hmac;
+        let is_usable =
+            signs && verifies && has_known_curve && key.family() != AlgorithmFamily::Hmac;
         is_usable.then_some(Self { id: common.key_id, algorithm: common.key_algorithm, key })
     }
 

@@ -14,7 +14,7 @@
 //!   restrict callers at all, or names its Gateway. DENY rules match it like a workload.
 //! - The tunnel authenticates the caller's cluster, so cluster rules also match callers without an
 //!   identity.
-//! - If any rule matches on paths, an ambiguous path is rejected before rules are evaluated.
+//! - An ambiguous path matches every DENY rule that names paths, and no such ALLOW rule.
 //!   Needless percent-encoding is decoded for the comparison.
 //! - A DENY rule ignores the case of methods and paths, and a trailing slash, as some servers do.
 //!   An ALLOW rule does not.
@@ -29,7 +29,7 @@ use std::net::IpAddr;
 use rialto_types::error::Code;
 use rialto_types::id::{ClusterName, ResourceName, ServiceName, SpiffeId};
 use rialto_types::local::LocalTable;
-use rialto_types::resource::policy::{AccessAction, AccessOperation};
+use rialto_types::resource::policy::{AccessAction, AccessOperation, JwtProvider};
 use rialto_types::snapshot::{Access, AccessEntry, CompiledRule, CompiledSource, Snapshot};
 
 use crate::choose::{CallError, HttpRequest};
@@ -41,7 +41,7 @@ mod paths;
 mod rules;
 
 pub use guardrail::GuardrailDenial;
-use paths::{is_unambiguous_path, path_matches, path_may_match};
+use paths::is_unambiguous_path;
 pub(crate) use paths::{matches_any_path, may_match_any_path};
 use rules::{RuleMatch, RuleRef};
 
@@ -375,10 +375,11 @@ fn authorize_by_entry<'a>(
     operation: &Operation<'_>,
 ) -> AuthzDecision<'a> {
     let verdict = |allowed, reason| AuthzDecision::new(service, allowed, reason);
-    if operation.http.is_some_and(|http| !is_unambiguous_path(http.path)) && has_path_rules(entry) {
+    let as_sent = apply_policies(entry, service, caller, operation);
+    let is_ambiguous = || operation.http.is_some_and(|http| !is_unambiguous_path(http.path));
+    if as_sent.code() == Some(Code::AccessDenied) && is_ambiguous() && has_path_rules(entry) {
         return verdict(false, AuthzReason::PathAmbiguous);
     }
-    let as_sent = apply_policies(entry, service, caller, operation);
     let Some(http) = operation.http.filter(|_| as_sent.allowed && has_method_rules(entry)) else {
         return as_sent;
     };
@@ -440,6 +441,18 @@ pub(crate) fn has_http_rules(snapshot: &Snapshot, service: &ServiceName) -> bool
 /// Whether a policy of the service needs a token.
 pub fn uses_tokens(snapshot: &Snapshot, service: &ServiceName) -> bool {
     matches!(snapshot.access.get(service), Some(Access::Policies(entry)) if entry.uses_tokens())
+}
+
+/// The token issuers of the service's enforced policies.
+pub fn providers<'a>(
+    snapshot: &'a Snapshot,
+    service: &ServiceName,
+) -> impl Iterator<Item = &'a JwtProvider> + use<'a> {
+    let entry = match snapshot.access.get(service) {
+        Some(Access::Policies(entry)) => Some(entry),
+        Some(Access::Unreadable) | None => None,
+    };
+    entry.into_iter().flat_map(AccessEntry::providers)
 }
 
 fn has_path_rules(entry: &AccessEntry) -> bool {
@@ -532,12 +545,11 @@ fn operation_matches(
         AccessAction::Allow => method == http.method,
         AccessAction::Deny => method.eq_ignore_ascii_case(http.method),
     };
-    let path_matches = |wanted: &String| match action {
-        AccessAction::Allow => path_matches(wanted, http.path),
-        AccessAction::Deny => path_may_match(wanted, http.path),
-    };
     (methods.is_empty() || methods.iter().any(method_matches))
-        && (paths.is_empty() || paths.iter().any(path_matches))
+        && match action {
+            AccessAction::Allow => matches_any_path(paths, http.path),
+            AccessAction::Deny => may_match_any_path(paths, http.path),
+        }
 }
 
 #[cfg(test)]

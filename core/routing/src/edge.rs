@@ -30,7 +30,7 @@ pub use router::{
     Destination, EdgeAction, EdgeConnection, EdgeRouter, RequestDecision, RouteLoss,
     http_error_code,
 };
-pub use view::{dead_backends, is_drained, local_view, missing_imports, snapshot_view};
+pub use view::{dead_backends, health_failure, local_view, missing_imports, snapshot_view};
 
 #[cfg(test)]
 mod tests;

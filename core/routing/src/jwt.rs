@@ -19,7 +19,7 @@ pub enum TokenError {
     NotHttp,
     #[error("send it in the header `Authorization: Bearer TOKEN`")]
     Missing,
-    #[error("the request has more than one `Authorization` header")]
+    #[error("the request has more than one `Authorization` header, or different tokens")]
     Repeated,
     #[error("this one is malformed, too long, or of an unsupported kind")]
     Malformed,
@@ -102,6 +102,36 @@ pub fn bearer_token<'a>(mut values: impl Iterator<Item = &'a [u8]>) -> Result<&'
     Ok(token.trim_start_matches(' '))
 }
 
+/// Adds the cookie `name` of the `Cookie` headers to what [`bearer_token`] has found. All tokens
+/// must be the same, because the service may read any of them.
+pub fn with_cookie<'a>(
+    mut found: Result<&'a str, TokenError>,
+    name: &str,
+    headers: impl Iterator<Item = &'a [u8]>,
+) -> Result<&'a str, TokenError> {
+    let pairs = headers.flat_map(|value| value.split(|byte| *byte == b';'));
+    let values = pairs.filter_map(|pair| {
+        pair.trim_ascii().strip_prefix(name.as_bytes())?.trim_ascii().strip_prefix(b"=")
+    });
+    for value in values.filter(|value| !value.is_empty()) {
+        let token = str::from_utf8(value).ok().filter(|it| it.len() <= limits::JWT_BYTES_MAX);
+        let token = token.ok_or(TokenError::Malformed)?.trim_matches([' ', '"']);
+        if found != Err(TokenError::Missing) && found? != token {
+            return Err(TokenError::Repeated);
+        }
+        found = Ok(token);
+    }
+    found
+}
+
+/// A claim as the value of a header: a string as it is, anything else as JSON. `None` if it is
+/// missing, or if a header would not carry it unchanged.
+pub fn header_value(claims: &Claims, name: &str) -> Option<String> {
+    let claim = oidc::find(claims, name).filter(|claim| !claim.is_null())?;
+    let text = claim.as_str().map_or_else(|| claim.to_string(), str::to_owned);
+    (!text.contains(char::is_control) && text.trim() == text).then_some(text)
+}
+
 /// Checks issuer, audience and validity period of a token whose signature is verified.
 pub fn check_claims(
     claims: &Claims,
@@ -112,7 +142,10 @@ pub fn check_claims(
         return Err(TokenError::Issuer);
     }
     let audiences = oidc::strings(claims.get("aud"));
-    if !provider.audiences.iter().any(|wanted| audiences.contains(wanted.as_str())) {
+    let is_met = |wanted: Option<&str>| {
+        wanted.map_or(!claims.contains_key("aud"), |it| audiences.contains(it))
+    };
+    if !provider.accepted_audiences().any(is_met) {
         return Err(TokenError::Audience);
     }
     let expires = oidc::time(claims, "exp").map_err(|_| TokenError::NoExpiry)?;

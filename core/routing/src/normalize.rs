@@ -46,14 +46,20 @@ impl<'a> MethodOverride<'a> {
     }
 }
 
-/// Whether a header of this name may override the method. CGI and WSGI servers do not tell `_`
-/// from `-` in header names.
+/// Whether a header of this name may override the method.
 #[inline]
 pub fn is_override_header(name: &[u8]) -> bool {
-    let canonical = |&byte: &u8| if byte == b'_' { b'-' } else { byte.to_ascii_lowercase() };
     ["x-http-method-override", "x-http-method", "x-method-override"]
         .iter()
-        .any(|known| name.len() == known.len() && name.iter().map(canonical).eq(known.bytes()))
+        .any(|known| is_same_header(name, known))
+}
+
+/// Whether some server takes one name for the other. CGI and WSGI servers do not tell `_` from `-`.
+#[inline]
+pub fn is_same_header(name: &[u8], other: &str) -> bool {
+    let canonical = |&byte: &u8| if byte == b'_' { b'-' } else { byte.to_ascii_lowercase() };
+    name.len() == other.len()
+        && name.iter().map(canonical).eq(other.as_bytes().iter().map(canonical))
 }
 
 /// The method as seen by servers that ignore its case, such as Flask and Django.

@@ -73,6 +73,7 @@ pub(super) fn write(record: &AccessRecord<'_>, timestamps: &mut TimestampCache, 
         object.number("port", edge.port.into());
         object.text("host", edge.host.as_deref());
         object.text("rule", edge.rule.as_deref());
+        object.text("requestId", edge.request_id.as_deref());
         object.end();
     }
     line.number("attempts", record.attempts.into());

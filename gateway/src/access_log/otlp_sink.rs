@@ -27,7 +27,7 @@ impl Write for OtlpSink {
 }
 
 /// Maps the JSON keys of a line to the attribute names that spans use.
-const ATTRIBUTE_NAMES: [(&str, &str); 27] = [
+const ATTRIBUTE_NAMES: [(&str, &str); 28] = [
     ("/side", "rialto.side"),
     ("/flow", "rialto.flow"),
     ("/caller", "rialto.caller"),
@@ -50,6 +50,7 @@ const ATTRIBUTE_NAMES: [(&str, &str); 27] = [
     ("/edge/port", "rialto.edge.port"),
     ("/edge/host", "rialto.edge.host"),
     ("/edge/rule", "rialto.edge.rule"),
+    ("/edge/requestId", "rialto.edge.request_id"),
     ("/attempts", "rialto.attempts"),
     ("/durationUs", "rialto.duration_us"),
     ("/bytesFromClient", "http.request.body.size"),

@@ -25,6 +25,11 @@ use crate::shared::{Tables, WorkerState};
 pub(crate) trait Grant {
     fn on_start(&self, flow: &mut FlowInfo);
 
+    /// Whether deciding has consumed PostgreSQL's SSLRequest, which the server must still get.
+    fn owes_ssl_request(&self) -> bool {
+        false
+    }
+
     /// Whether the call may continue under new tables.
     fn recheck(&self, tables: &Tables) -> Result<(), Revocation>;
 }

@@ -95,6 +95,11 @@ async fn accept(
     let mut accepted = view.admit(peer, Transport::Tcp, port).map_err(Refused)?;
     let mut protocol = router.port_protocol(Transport::Tcp, port).ok_or(Refused("no_route"))?;
     if protocol.is_tls() {
+        let mut listeners = router.table().listeners.iter();
+        if listeners.any(|it| it.port == port && it.protocol.is_tls() && !it.protocol.is_http()) {
+            accepted.is_postgres =
+                tcp::accept_ssl_request(&mut client.stream).await.map_err(|_| Closed)?;
+        }
         accepted.server_name = tcp::peek_server_name(&client.stream).await.ok_or(Closed)?;
         let listener = router.listener(accepted.connection()).ok_or(Refused("server_name"))?;
         protocol = listener.protocol;

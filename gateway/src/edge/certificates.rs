@@ -339,7 +339,7 @@ fn parse(
     let chain = chain.map_err(|_| bad_chain())?;
     let (from, until) = chain.first().and_then(host_cert::validity).ok_or_else(bad_chain)?;
     let key = PrivateKeyDer::from_pem_slice(&plain_pem(key)).map_err(|_| bad_key())?;
-    match CertifiedKey::from_der(chain, key, crypto::provider()) {
+    match host_cert::certified_key(chain, key) {
         Ok(certificate) => Ok((certificate, Validity { from, until })),
         Err(rustls::Error::InconsistentKeys(_)) => {
             Err(CertificateError::Mismatch(files.key.clone()))

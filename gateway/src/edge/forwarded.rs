@@ -3,7 +3,10 @@
 
 use std::net::IpAddr;
 
+use rialto_routing::normalize::is_same_header;
+
 use crate::http::RequestHead;
+use crate::limits;
 
 /// Counts the edges that a request has passed. The first edge does not write it.
 const HOPS: &str = "rialto-hops";
@@ -30,6 +33,27 @@ pub(super) fn replace(head: &mut RequestHead, client: IpAddr, scheme: &str, host
     head.add_header("x-forwarded-proto", scheme.as_bytes());
     head.add_header("x-forwarded-host", host.as_bytes());
     head.add_header("forwarded", forwarded.concat().as_bytes());
+    // The listener's port may differ from the one that the client dialled.
+    let port = host.rsplit_once(':').map(|(_, port)| port).filter(|it| it.parse::<u16>().is_ok());
+    head.add_header(
+        "x-forwarded-port",
+        port.unwrap_or(if scheme == "https" { "443" } else { "80" }).as_bytes(),
+    );
+    head.add_header("x-forwarded-scheme", scheme.as_bytes());
+    head.add_header("x-scheme", scheme.as_bytes());
+    head.add_header("x-real-ip", address.as_bytes());
+}
+
+/// Adds `X-Request-ID` unless the client has sent one, and returns it for the access log.
+pub(super) fn ensure_request_id(head: &mut RequestHead) -> String {
+    const NAME: &str = "x-request-id";
+    if let Some(id) = head.headers().value(NAME.as_bytes()) {
+        return String::from_utf8_lossy(&id[..id.len().min(limits::EDGE_REQUEST_ID_BYTES_MAX)])
+            .into();
+    }
+    let id = format!("{:032x}", rand::random::<u128>());
+    head.add_header(NAME, id.as_bytes());
+    id
 }
 
 /// Whether only proxies may write this header, so that an edge drops it from a client's request.
@@ -37,14 +61,12 @@ pub(super) fn replace(head: &mut RequestHead, client: IpAddr, scheme: &str, host
 fn is_reserved(name: &[u8]) -> bool {
     const PREFIXES: [&str; 3] = ["x-forwarded-", "rialto-", "x-rialto-"];
     // CGI servers turn `Proxy` into the variable HTTP_PROXY.
-    const NAMES: [&str; 4] = ["forwarded", "x-forwarded", "x-real-ip", "proxy"];
+    const NAMES: [&str; 5] = ["forwarded", "x-scheme", "x-forwarded", "x-real-ip", "proxy"];
     // The default header of session persistence. Its token is sealed, and clients return it.
     const SESSION: &[u8] = b"rialto-session";
-    let starts_with = |known: &str| {
-        let fold = |byte: &u8| if *byte == b'_' { b'-' } else { byte.to_ascii_lowercase() };
-        name.get(..known.len()).is_some_and(|start| start.iter().map(fold).eq(known.bytes()))
-    };
-    NAMES.into_iter().any(|known| name.len() == known.len() && starts_with(known))
+    let starts_with =
+        |known: &str| name.get(..known.len()).is_some_and(|it| is_same_header(it, known));
+    NAMES.into_iter().any(|known| is_same_header(name, known))
         || (PREFIXES.into_iter().any(starts_with) && !name.eq_ignore_ascii_case(SESSION))
 }
 

@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use rialto_routing::choose::{self, CallError, RouteFilters};
 use rialto_routing::edge::{self, Destination, EdgeAction, RequestDecision};
+use rialto_routing::explain::LocalView;
 use rialto_routing::failure::refusal::Rejection;
 use rialto_types::edge::ListenerProtocol;
 use rialto_types::error::Code;
-use rialto_types::resource::route::{HeaderField, Scheme};
+use rialto_types::resource::route::HeaderField;
 
 use super::{EdgeClient, EdgeView, forwarded, refusal_reason, revocation};
 use crate::access_log::EdgeRecord;
@@ -31,7 +32,7 @@ impl Stage for EdgeClient {
         let (address, scheme) = client_of(view, self, received);
         flow.set_client_address(address);
         if view.router.is_health_check(received.method(), received.path()) {
-            return Err(RequestAbort::Route(health_response(view, tables)));
+            return Err(RequestAbort::Route(health_response(view, tables, &request.http.shared)));
         }
         let host = host_of(received).ok_or(CodecError::HostMissing)?;
         record(flow).host = Some(host.to_owned());
@@ -47,7 +48,10 @@ impl Stage for EdgeClient {
         }
 
         // Rules match on what the service will get, never on what a client has forged.
-        request.edit_head(|head| forwarded::replace(head, address, scheme, host));
+        record(flow).request_id = Some(request.edit_head(|head| {
+            forwarded::replace(head, address, scheme, host);
+            forwarded::ensure_request_id(head)
+        }));
         let head = request.head;
         let headers: Vec<_> = head.headers().end_to_end().collect();
         let http = http_request(head, &headers);
@@ -70,7 +74,7 @@ impl Stage for EdgeClient {
         record(flow).is_forwarded = true;
         // A browser's choice of HTTP/2 says nothing about the backend, but gRPC needs it.
         let is_http2 = received.version() == HttpVersion::Http2 && received.is_grpc();
-        let listener = Some((if self.is_tls { Scheme::Https } else { Scheme::Http }, self.port));
+        let listener = Some(view.router.dialled(listener, &http));
         let opened = request.downstream.opened;
         request.downstream =
             ClientInfo { address, opened, service, endpoint: None, port, is_http2, listener };
@@ -119,22 +123,20 @@ fn client_of(view: &EdgeView, client: &EdgeClient, head: &RequestHead) -> (IpAdd
     if !edge::trusts_forwarded_headers(view.settings(), client.peer) {
         return (client.peer, own_scheme);
     }
-    let forwarded_for = header_values(head, "x-forwarded-for").into_iter();
-    let scheme = header_values(head, "x-forwarded-proto").pop().and_then(forwarded::parse_scheme);
+    let forwarded_for = Vec::from_iter(head.headers().values("x-forwarded-for")).into_iter();
+    let scheme =
+        head.headers().values("x-forwarded-proto").last().and_then(forwarded::parse_scheme);
     (
         edge::client_address(view.settings(), client.peer, forwarded_for),
         scheme.unwrap_or(own_scheme),
     )
 }
 
-fn header_values<'h>(head: &'h RequestHead, wanted: &str) -> Vec<&'h [u8]> {
-    let named = head.headers().end_to_end().filter(|(name, _)| name.eq_ignore_ascii_case(wanted));
-    named.map(|(_, value)| value).collect()
-}
-
-fn health_response(view: &EdgeView, tables: &Tables) -> RouteResponse {
-    let is_out =
-        view.state.is_stopping() || edge::is_drained(&tables.snapshot, &tables.local.cluster);
+fn health_response(view: &EdgeView, tables: &Tables, shared: &WorkerState) -> RouteResponse {
+    let local = LocalView { table: &tables.local, health: &shared.health.state.borrow() };
+    let now = shared.health.now_capped();
+    let is_out = view.state.is_stopping()
+        || edge::health_failure(view.router.table(), &tables.snapshot, local, now).is_some();
     let headers = vec![HeaderField { name: "cache-control".into(), value: "no-store".into() }];
     RouteResponse { status: if is_out { 503 } else { 200 }, headers }
 }

@@ -76,7 +76,8 @@ impl<'a> EndpointCall<'a> {
             throttle: Some(&Throttle { shared, call }),
             ..*options
         };
-        let message = (head, request);
+        let identified = policy::with_claims(shared, head, attempt.flow);
+        let message = (identified.as_deref().unwrap_or(head), request);
         let pool = &http.upstreams;
         let served =
             upstream::serve(pool, connection, message, client, (&options, alarm), &shared.scratch);

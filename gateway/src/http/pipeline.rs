@@ -115,7 +115,7 @@ pub(crate) struct ClientInfo<'a> {
 
 /// A request on its way through the stages.
 pub(crate) struct Request<'a> {
-    http: &'a Rc<HttpContext>,
+    pub(crate) http: &'a Rc<HttpContext>,
     /// The tables by which all stages decide.
     pub(crate) tables: &'a Rc<Tables>,
     pub(super) first: Option<&'a dyn Stage>,

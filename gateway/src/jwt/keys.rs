@@ -89,7 +89,7 @@ enum KeysError {
     Fetch(#[from] web::FetchError),
     #[error("it is not a JSON Web Key Set")]
     Malformed,
-    #[error("it has no usable signing key")]
+    #[error("it has no usable signing key: RSA, P-256, P-384 or Ed25519")]
     Empty,
 }
 

@@ -38,10 +38,11 @@ pub(crate) async fn serve(
     let caller = shared.tables.new_caller(source.ip());
     let mut flow = FlowInfo::outbound(caller, source.ip(), service.clone(), port, rand::random());
     let is_routed = tls.is_none() && endpoint.is_none();
-    let hello = match is_routed && choose::reads_server_name(&tables.snapshot, &service, port) {
+    let mut hello = match is_routed && choose::reads_server_name(&tables.snapshot, &service, port) {
         true => TlsPreread::read(&mut stream).await,
         false => TlsPreread::default(),
     };
+    hello.is_postgres |= grant.is_some_and(Grant::owes_ssl_request);
     drop(tables);
     let kind = choose::FlowKind::Tcp { server_name: hello.server_name.as_deref() };
     let query = TargetQuery {

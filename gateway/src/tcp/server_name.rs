@@ -7,6 +7,7 @@ use bytes::{Buf, Bytes};
 use rialto_gateway_io::socket::peek_until;
 use rialto_gateway_tunnel::{RecvStream, SendStream};
 use rialto_transport::early_data::POSTGRES_SSL_REQUEST;
+use rustls::pki_types::DnsName;
 use rustls::server::Acceptor;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -31,13 +32,7 @@ impl TlsPreread {
     pub(super) async fn read(stream: &mut TcpStream) -> Self {
         let mut hello = Self::default();
         let read = async {
-            let mut first = [0; POSTGRES_SSL_REQUEST.len()];
-            let count = stream.peek(&mut first).await?;
-            if first[..count] == POSTGRES_SSL_REQUEST {
-                stream.read_exact(&mut first).await?;
-                stream.write_all(&[POSTGRES_AGREED]).await?;
-                hello.is_postgres = true;
-            }
+            hello.is_postgres = accept_ssl_request(stream).await?;
             hello.server_name = peek_server_name(stream).await.flatten();
             io::Result::Ok(())
         };
@@ -75,6 +70,18 @@ impl TlsPreread {
     }
 }
 
+/// Agrees to PostgreSQL's SSLRequest, and returns whether the client has sent one.
+pub(crate) async fn accept_ssl_request(stream: &mut TcpStream) -> io::Result<bool> {
+    let mut first = [0; POSTGRES_SSL_REQUEST.len()];
+    let count = stream.peek(&mut first).await?;
+    if first[..count] != POSTGRES_SSL_REQUEST {
+        return Ok(false);
+    }
+    stream.read_exact(&mut first).await?;
+    stream.write_all(&[POSTGRES_AGREED]).await?;
+    Ok(true)
+}
+
 /// Waits for a ClientHello and returns its server name, if it has one. `None` if the connection
 /// ends first, or the ClientHello is too long.
 pub(crate) async fn peek_server_name(stream: &TcpStream) -> Option<Option<String>> {
@@ -87,7 +94,8 @@ fn check_postgres_reply(reply: u8) -> io::Result<()> {
 }
 
 /// Returns `None` while the ClientHello is incomplete, and then its server name, if it has one.
-pub fn parse_server_name(mut first: &[u8]) -> Option<Option<String>> {
+pub fn parse_server_name(all: &[u8]) -> Option<Option<String>> {
+    let mut first = all;
     let mut acceptor = Acceptor::default();
     // A ClientHello may span several records, and each call reads only some of them.
     while !first.is_empty() {
@@ -99,11 +107,31 @@ pub fn parse_server_name(mut first: &[u8]) -> Option<Option<String>> {
                 return Some(accepted.client_hello().server_name().map(str::to_owned));
             }
             Ok(None) => {}
+            Err((rustls::Error::PeerIncompatible(_), _)) => return Some(old_server_name(all)),
             // Not TLS.
             Err(_) => return Some(None),
         }
     }
     None
+}
+
+/// Reads a ClientHello of one record that rustls has parsed but would not serve, as of TLS 1.0.
+fn old_server_name(record: &[u8]) -> Option<String> {
+    /// Two headers, the version and the random (RFC 5246, 7.4.1.2).
+    const FIXED_BYTES: usize = 43;
+    fn vector<'a>(rest: &mut &'a [u8], length_bytes: usize) -> Option<&'a [u8]> {
+        let length = usize::try_from(rest.try_get_uint(length_bytes).ok()?).ok()?;
+        rest.split_off(..length)
+    }
+    let rest = &mut record.get(FIXED_BYTES..)?;
+    let [_session, _ciphers, _compressions, extensions] = [1, 2, 1, 2].map(|it| vector(rest, it));
+    let extensions = &mut extensions?;
+    while extensions.try_get_u16().ok()? != 0 {
+        vector(extensions, 2)?;
+    }
+    // The name follows two lengths and its type (RFC 6066, 3).
+    let name = DnsName::try_from(vector(&mut extensions.get(5..)?, 2)?).ok()?;
+    Some(name.as_ref().to_ascii_lowercase())
 }
 
 #[cfg(test)]

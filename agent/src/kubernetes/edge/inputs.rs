@@ -9,10 +9,9 @@ use rialto_routing::edge::{self, EdgeInputs, SecretError};
 use rialto_types::edge::{CertificateFiles, Gateway, ObjectMeta, ObjectName, ReferenceGrant};
 use rialto_types::finding::{Finding, FindingLevel, FindingOwner};
 use rialto_types::text::plain_pem;
-use rialto_wire::identity::crypto;
+use rialto_wire::identity::host_cert;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::sign::CertifiedKey;
 
 use super::cache::{EdgeCache, EdgeKind, EdgeObject};
 use super::manifest::CERTIFICATES_PATH;
@@ -116,6 +115,6 @@ fn check_certificate(secret: &EdgeObject) -> Result<(), SecretError> {
     let chain = CertificateDer::pem_slice_iter(&chain).collect::<Result<Vec<_>, _>>().ok();
     let chain = chain.filter(|it| !it.is_empty()).ok_or(SecretError::Certificate)?;
     let key = PrivateKeyDer::from_pem_slice(&field("tls.key")).map_err(|_| SecretError::Key)?;
-    CertifiedKey::from_der(chain, key, crypto::provider()).map_err(|_| SecretError::Mismatch)?;
+    host_cert::certified_key(chain, key).map_err(|_| SecretError::Mismatch)?;
     Ok(())
 }

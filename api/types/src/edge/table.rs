@@ -171,3 +171,14 @@ pub enum BackendTarget {
     /// Requests get status 500, and connections are closed.
     Invalid { reason: String },
 }
+
+impl BackendTarget {
+    /// The service, by its name in an edge's view, and the port. `None` if it is invalid.
+    pub fn in_view(&self) -> Option<(ServiceName, u16)> {
+        match self {
+            Self::Import { service, port } => Some((service.clone(), *port)),
+            Self::Local { service, port } => Some((service.to_local(), *port)),
+            Self::Invalid { .. } => None,
+        }
+    }
+}

@@ -33,7 +33,7 @@ pub use budget::WorkspaceBudget;
 pub use fallback::{Fallback, FixedResponse};
 pub use fault::FaultInjection;
 pub use guardrail::{BreakerLimits, GuardrailSpec, TenantIsolation};
-pub use jwt::{ClaimMatch, JwtProvider, url_origin};
+pub use jwt::{ClaimHeader, ClaimMatch, JwtProvider, url_origin};
 pub use limit::{LimitBy, LimitScope, RateLimit, Unit};
 pub use traffic::TrafficPolicySpec;
 
@@ -333,7 +333,8 @@ impl ResourceSpec for AccessPolicySpec {
         if self.rules.iter().any(|rule| names_everybody(&rule.from)) {
             return Format::NINTH;
         }
-        if self.mode.is_enforced() && self.jwt.is_none() { Format::FIRST } else { Format::EIGHTH }
+        let of_mode = if self.mode.is_enforced() { Format::FIRST } else { Format::EIGHTH };
+        self.jwt.as_deref().map_or(of_mode, JwtProvider::format)
     }
 
     fn references(&self, found: &mut References<'_>) {

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::format::Format;
 use crate::id::{NamespacePattern, ResourceName};
-use crate::resource::policy::AccessAction;
+use crate::resource::policy::{AccessAction, JwtProvider};
 
 /// What the Guardrails above a service add to its access policies.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,9 +46,15 @@ impl AccessEntry {
         self.policies.iter().any(|policy| policy.jwt.is_some())
     }
 
+    pub fn providers(&self) -> impl Iterator<Item = &JwtProvider> + Clone {
+        self.policies.iter().filter_map(|policy| policy.jwt.as_deref())
+    }
+
     /// The oldest format that can represent this entry.
     pub(super) fn format(&self) -> Format {
-        if !self.guardrails.exposure.is_empty() {
+        if !self.guardrails.exposure.is_empty()
+            || self.providers().any(|it| it.format() == Format::NINTH)
+        {
             return Format::NINTH;
         }
         let rules = self.policies.iter().flat_map(|policy| &policy.rules);
@@ -61,6 +67,13 @@ impl AccessEntry {
     pub(super) fn for_reader(mut self, reader: Format) -> Self {
         if reader < Format::EIGHTH {
             return self.for_format_7();
+        }
+        // Such a gateway would pass a client's own headers, which the service trusts.
+        if self.providers().any(|it| !it.claims_to_headers.is_empty()) {
+            return Self::deny_all(self.service);
+        }
+        for provider in self.policies.iter_mut().filter_map(|it| it.jwt.as_mut()) {
+            (provider.allow_missing_audience, provider.cookie) = (false, None);
         }
         for exposure in std::mem::take(&mut self.guardrails.exposure) {
             if self.guardrails.deny_by_default.is_none() {

@@ -51,12 +51,27 @@ impl CertificateFiles {
         let chain = read_certificates(certificate_file).map_err(of(certificate_file))?;
         let key = read_pem(key_file).and_then(|pem| PrivateKeyDer::from_pem_slice(&pem));
         let key = key.map_err(of(key_file))?;
-        CertifiedKey::from_der(chain, key, crypto::provider()).map_err(|source| Error::Pair {
+        certified_key(chain, key).map_err(|source| Error::Pair {
             key: key_file.clone(),
             certificate: certificate_file.clone(),
             source,
         })
     }
+}
+
+/// Pairs a chain with its key. Unlike rustls, it accepts a certificate that only other verifiers
+/// do, such as one of version 1: judging it is the peer's business.
+pub fn certified_key(
+    chain: Vec<CertificateDer<'static>>,
+    key: PrivateKeyDer<'static>,
+) -> Result<CertifiedKey, rustls::Error> {
+    let key = crypto::provider().key_provider.load_private_key(key)?;
+    let first = chain.first().ok_or(rustls::Error::NoCertificatesPresented)?;
+    let decoded = x509::decode(first, |_| rustls::CertificateError::BadEncoding)?;
+    if key.public_key().is_some_and(|public| *public != *decoded.public_key().raw) {
+        return Err(rustls::InconsistentKeys::KeyMismatch.into());
+    }
+    Ok(CertifiedKey::new(chain, key))
 }
 
 /// From when and until when a certificate of any issuer is valid; `None` if it cannot be decoded.

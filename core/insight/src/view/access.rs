@@ -113,7 +113,9 @@ pub(crate) fn describe_token(policy: &CompiledPolicy, rule: &CompiledRule) -> St
     let Some(provider) = &policy.jwt else { return String::new() };
     let claim = |it: &ClaimMatch| format!("whose {} has {}", it.name, it.values.join(" or "));
     let claims = rule.claims.iter().map(claim).collect::<Vec<_>>().join(" and ");
-    let token = format!("token from {} for {}", provider.issuer, provider.audiences.join(" or "));
+    let audiences =
+        Vec::from_iter(provider.accepted_audiences().map(|it| it.unwrap_or("no audience")));
+    let token = format!("token from {} for {}", provider.issuer, audiences.join(" or "));
     match policy.action {
         AccessAction::Allow if claims.is_empty() => format!(", with a {token}"),
         AccessAction::Allow => format!(", with a {token} {claims}"),

@@ -14,15 +14,15 @@ pub(crate) fn may_match_any_path(wanted: &[String], path: &str) -> bool {
 /// Whether every server reads the path as one of `wanted`. For rules that favour a request.
 pub(crate) fn matches_any_path(wanted: &[String], path: &str) -> bool {
     wanted.is_empty()
-        || (is_unambiguous_path(path) && wanted.iter().any(|it| path_matches(it, path)))
+        || (wanted.iter().any(|it| path_matches(it, path)) && is_unambiguous_path(path))
 }
 
-pub(super) fn path_matches(wanted: &str, path: &str) -> bool {
+fn path_matches(wanted: &str, path: &str) -> bool {
     compare_paths(wanted, path, u8::eq)
 }
 
 /// Express and ASP.NET, among others, ignore case and a trailing slash.
-pub(super) fn path_may_match(wanted: &str, path: &str) -> bool {
+fn path_may_match(wanted: &str, path: &str) -> bool {
     let wanted = wanted.trim_end_matches('/');
     compare_paths(wanted, path.trim_end_matches('/'), u8::eq_ignore_ascii_case)
 }

@@ -13,7 +13,7 @@ use rialto_types::resource::service::Transport;
 use rialto_types::snapshot::Snapshot;
 
 use super::router::{Destination, EdgeAction, EdgeConnection, EdgeRouter, http_error_code};
-use super::view::is_drained;
+use super::view::health_failure;
 use crate::choose::{CallError, DecisionTrace, HttpRequest, Stage};
 use crate::explain::{LocalView, explain_with_codes};
 
@@ -42,7 +42,7 @@ pub fn explain(
     draw: u64,
 ) -> EdgeExplanation {
     let mut explainer =
-        Explainer { router, faults, snapshot, view, caller, request, steps: Vec::new() };
+        Explainer { router, faults, snapshot, view, caller, request, now, steps: Vec::new() };
     let result = explainer.trace(draw);
     let mut steps: Vec<ExplainStep> = Vec::new();
     steps.step(Stage::Listener, format_args!("the caller is the edge gateway `{caller}`"));
@@ -78,6 +78,7 @@ struct Explainer<'a> {
     view: LocalView<'a>,
     caller: &'a SpiffeId,
     request: &'a EdgeExplainRequest,
+    now: Instant,
     steps: Vec<ExplainStep>,
 }
 
@@ -138,8 +139,8 @@ impl Explainer<'_> {
         let (path, query) = target.split_once('?').map_or((target, None), |(a, b)| (a, Some(b)));
         let method = request.method.as_deref().unwrap_or("GET");
         if router.is_health_check(method, path) {
-            let is_drained = is_drained(self.snapshot, &self.view.table.cluster);
-            let state = if is_drained { "fails: the cluster is drained" } else { "succeeds" };
+            let failure = health_failure(router.table(), self.snapshot, self.view, self.now);
+            let state = failure.map_or("succeeds".into(), |why| format!("fails: {why}"));
             return Ok(EdgeOutcome::Response(format!("the edge's health check {state}")));
         }
         let given = request.headers.iter().filter(|(name, _)| !name.eq_ignore_ascii_case("host"));

@@ -58,7 +58,7 @@ fn parse_v1(bytes: &[u8]) -> Result<Option<ProxyHeader>, ProxyHeaderError> {
         return if bytes.len() < max { Ok(None) } else { Err(ProxyHeaderError::Malformed) };
     };
     let line = &bytes[V1_SIGNATURE.len()..end];
-    let source = if line.starts_with(b"UNKNOWN") {
+    let source = if line == b"UNKNOWN" || line.starts_with(b"UNKNOWN ") {
         None
     } else {
         Some(v1_source(line).ok_or(ProxyHeaderError::Malformed)?)
@@ -76,9 +76,10 @@ fn v1_source(line: &[u8]) -> Option<SocketAddr> {
         let expected = if address.is_ipv4() { "TCP4" } else { "TCP6" };
         (family == expected).then_some(address.to_canonical())
     };
+    let port = |text: &str| text.parse::<u16>().ok().filter(|port| port.to_string() == text);
     address(destination)?;
-    destination_port.parse::<u16>().ok()?;
-    Some(SocketAddr::new(address(source)?, source_port.parse().ok()?))
+    port(destination_port)?;
+    Some(SocketAddr::new(address(source)?, port(source_port)?))
 }
 
 fn parse_v2(bytes: &[u8]) -> Result<Option<ProxyHeader>, ProxyHeaderError> {

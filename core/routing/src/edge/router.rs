@@ -183,16 +183,25 @@ impl EdgeRouter {
         let prepared = self.find_rule(at, &name, http, trace)?.ok_or_else(|| {
             CallError::new(Code::RouteUnmatched, "no route matches the request's host and path")
         })?;
-        let scheme = if listener.protocol.is_tls() { Scheme::Https } else { Scheme::Http };
+        let (scheme, port) = self.dialled(listener, &http);
         let filters = RouteFilters::new(&prepared.rule);
-        if let Some((status, location)) = filters.redirect_from(scheme, host, listener.port, &http)
-        {
+        if let Some((status, location)) = filters.redirect_from(scheme, host, port, &http) {
             let action = EdgeAction::Redirect { status, location };
             return Ok(decision(listener, prepared, None, action));
         }
         let backend = choose_backend(prepared, draw, trace);
         let action = destination(backend).map_or_else(EdgeAction::Fail, EdgeAction::Forward);
         Ok(decision(listener, prepared, backend, action))
+    }
+
+    /// The scheme and port that the client used, for redirects. A trusted proxy may have changed them.
+    pub fn dialled(&self, listener: &EdgeListener, http: &HttpRequest<'_>) -> (Scheme, u16) {
+        if listener.protocol.is_tls() {
+            return (Scheme::Https, listener.port);
+        }
+        let is_secure = self.table.settings.trusted_hops > 0
+            && http.headers.contains(&("x-forwarded-proto", b"https"));
+        if is_secure { (Scheme::Https, 443) } else { (Scheme::Http, listener.port) }
     }
 
     /// Routes a connection on a TLS or TCP listener, or a UDP flow.

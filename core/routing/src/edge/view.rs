@@ -5,13 +5,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Instant;
 
-use rialto_types::edge::{BackendTarget, EdgeTable};
+use rialto_types::edge::{BackendTarget, EdgeBackend, EdgeTable};
+use rialto_types::error::Code;
 use rialto_types::id::{ClusterName, ServiceName};
 use rialto_types::local::{EndpointHealth, LocalTable};
 use rialto_types::resource::service::{AppProtocol, ServicePort};
 use rialto_types::snapshot::{Access, AccessEntry, ServiceEntry, Snapshot, UdpServicePort};
 
+use crate::choose::{self, FlowKind, RouteRequest};
+use crate::explain::LocalView;
+use crate::failure::fallback;
 use crate::rules::default_failover;
 
 /// The snapshot with the edge's local Services added. A service's access policies and limits apply
@@ -94,9 +99,32 @@ pub fn dead_backends<'a>(local: &LocalTable, edge: &'a EdgeTable) -> BTreeSet<&'
         .collect()
 }
 
-/// Whether `rialto drain` has drained the cluster, which fails the health path.
-pub fn is_drained(snapshot: &Snapshot, cluster: &ClusterName) -> bool {
-    snapshot.clusters.get(cluster).is_some_and(|entry| entry.drained)
+/// Why the health path fails, if it does. One working backend is enough: a single broken service
+/// must not take a whole site out of its load balancer.
+pub fn health_failure(
+    edge: &EdgeTable,
+    snapshot: &Snapshot,
+    LocalView { table, health }: LocalView<'_>,
+    now: Instant,
+) -> Option<&'static str> {
+    if snapshot.clusters.get(&table.cluster).is_some_and(|entry| entry.drained) {
+        return Some("the cluster is drained");
+    }
+    let can_serve = |backend: &EdgeBackend| {
+        let Some((ref service, port)) = backend.target.in_view() else { return false };
+        let is_udp = choose::port_protocol(snapshot, service, port).is_none();
+        let flow = if is_udp { FlowKind::Udp } else { FlowKind::Tcp { server_name: None } };
+        let routed = snapshot.routes.get(service).into_iter().flat_map(|entry| &entry.rules);
+        let routed =
+            routed.flat_map(|rule| &rule.backends).map(|it| (&it.service, it.port.unwrap_or(port)));
+        routed.chain([(service, port)]).any(|(service, port)| {
+            let request = RouteRequest { service, port, flow, caller: None, excluded: &[] };
+            choose::choose(snapshot, table, health, &request, now, 0).is_ok()
+        }) || fallback::configured(snapshot, service, Code::NoHealthyEndpoint).is_some()
+    };
+    let backends = edge.rules.iter().flat_map(|it| &it.backends);
+    let mut backends = backends.filter(|it| it.weight > 0).peekable();
+    (backends.peek().is_some() && !backends.any(can_serve)).then_some("no backend can be reached")
 }
 
 fn service_entry(name: ServiceName, ports: &[ServicePort], cluster: &ClusterName) -> ServiceEntry {

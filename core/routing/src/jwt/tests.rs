@@ -203,3 +203,43 @@ fn the_token_comes_from_exactly_one_bearer_header() {
     let long = format!("Bearer {}", "a".repeat(limits::JWT_BYTES_MAX + 1));
     assert_eq!(bearer_token([long.as_bytes()].into_iter()), Err(TokenError::Malformed));
 }
+
+#[test]
+fn a_cookie_may_carry_the_token_unless_another_token_differs() {
+    use TokenError::{Missing, Repeated};
+    for (header, cookies, expected) in [
+        (Err(Missing), "a=1; id=t; idx=2", Ok("t")),
+        (Err(Missing), "a=1|id=\"t\"", Ok("t")),
+        (Err(Missing), "xid=t; id=", Err(Missing)),
+        (Err(Missing), "id=t; id =u", Err(Repeated)),
+        (Ok("t"), "id=t", Ok("t")),
+        (Ok("t"), "id=u", Err(Repeated)),
+        (Err(Repeated), "id=t", Err(Repeated)),
+    ] {
+        let found = with_cookie(header, "id", cookies.split('|').map(str::as_bytes));
+        assert_eq!(found, expected, "{cookies}");
+    }
+}
+
+#[test]
+fn a_missing_audience_needs_its_setting_and_a_foreign_one_never_passes() {
+    for (audience, allow_missing_audience, is_valid) in [
+        ("", true, true),
+        ("", false, false),
+        (r#","aud":"b""#, true, false),
+        (r#","aud":7"#, true, false),
+    ] {
+        let claims = serde_json::from_str(&format!(r#"{{"iss":"","exp":9{audience}}}"#));
+        let provider = JwtProvider { allow_missing_audience, ..JwtProvider::default() };
+        let checked = check_claims(&claims.expect("JSON"), &provider, Timestamp::default());
+        assert_eq!(checked.is_ok(), is_valid, "{audience}");
+    }
+}
+
+#[test]
+fn a_claim_reaches_a_header_unchanged_or_not_at_all() {
+    let claims = r#"{"a":"Zoë","b":["x,y"],"c":"1\r\nx: 2","d":"admin ","e":null}"#;
+    let claims = serde_json::from_str(claims).expect("JSON");
+    let values = ["a", "b", "c", "d", "e"].map(|name| header_value(&claims, name));
+    assert_eq!(values, [Some("Zoë".into()), Some(r#"["x,y"]"#.into()), None, None, None]);
+}

@@ -56,10 +56,8 @@ pub struct HeaderList {
     has_method_override: bool,
 }
 
-/// The protocols that an HTTP/1.1 connection may upgrade to: WebSocket, and those with which
-/// `kubectl exec` and container engines attach to a process. Others, above all `h2c`, would carry
-/// requests that bypass routes and policies.
-const UPGRADE_PROTOCOLS: [&[u8]; 3] = [WEBSOCKET, b"SPDY/3.1", b"tcp"];
+/// An upgrade to a protocol that begins like this would carry requests past routes and policies.
+const HTTP_CARRIERS: [&[u8]; 4] = [b"h2", b"h3", b"http", b"tls"];
 pub const WEBSOCKET: &[u8] = b"websocket";
 
 impl HeaderList {
@@ -223,6 +221,12 @@ impl HeaderList {
         headers.map(|header| self.get(header.value))
     }
 
+    /// The forwarded values of a header.
+    pub fn values<'a>(&'a self, wanted: &'a str) -> impl Iterator<Item = &'a [u8]> {
+        let named = self.end_to_end().filter(|(name, _)| name.eq_ignore_ascii_case(wanted));
+        named.map(|(_, value)| value)
+    }
+
     /// The first value of a header. `wanted` is its lower-case name.
     pub fn value(&self, wanted: &[u8]) -> Option<&[u8]> {
         let mut headers = self.list.iter().filter(|header| header.name.len() == wanted.len());
@@ -231,15 +235,20 @@ impl HeaderList {
     }
 
     /// The supported protocol that the sender upgrades to, or offers to.
-    pub fn upgrade(&self) -> Option<&'static [u8]> {
+    pub fn upgrade(&self) -> Option<&[u8]> {
         if !self.offers_upgrade {
             return None;
         }
         let offers = self.of_kind(HeaderKind::Upgrade).flat_map(|offer| offer.split(is_comma));
-        let mut offers = offers.map(<[u8]>::trim_ascii);
-        let known =
-            |offer: &[u8]| UPGRADE_PROTOCOLS.into_iter().find(|it| it.eq_ignore_ascii_case(offer));
-        offers.find_map(known)
+        let is_allowed = |offer: &&[u8]| {
+            let begins = |it: &[u8]| {
+                offer.get(..it.len()).is_some_and(|start| start.eq_ignore_ascii_case(it))
+            };
+            offer.splitn(2, |byte| *byte == b'/').all(is_token)
+                && !HTTP_CARRIERS.into_iter().any(begins)
+        };
+        let offer = offers.map(<[u8]>::trim_ascii).find(is_allowed)?;
+        Some(if offer.eq_ignore_ascii_case(WEBSOCKET) { WEBSOCKET } else { offer })
     }
 
     /// The authority of an absolute-form target overrides Host (RFC 9112 section 3.2.2), for rules

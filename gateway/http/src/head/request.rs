@@ -186,7 +186,7 @@ impl RequestHead {
 
     /// The protocol that the client asks to upgrade to, such as WebSocket. Unsupported offers are
     /// ignored (RFC 9110 section 7.8), so a client that offers `h2c` continues with HTTP/1.1.
-    pub fn upgrade(&self) -> Option<&'static [u8]> {
+    pub fn upgrade(&self) -> Option<&[u8]> {
         let may_upgrade = self.version == HttpVersion::Http11 && self.framing() == Framing::None;
         let protocol = self.headers.upgrade().filter(|_| may_upgrade)?;
         (protocol != WEBSOCKET || self.has_method("GET")).then_some(protocol)

@@ -101,7 +101,7 @@ impl ResponseHead {
     }
 
     /// The protocol of a 101 response.
-    pub fn upgrade(&self) -> Option<&'static [u8]> {
+    pub fn upgrade(&self) -> Option<&[u8]> {
         self.headers.upgrade().filter(|_| self.is_upgrade())
     }
 

@@ -257,19 +257,20 @@ fn the_trace_context_is_read_if_there_is_one() {
 fn only_eligible_requests_count_as_upgrades() {
     let asks = |request: &str| {
         let head = parse_request(request.as_bytes()).expect("a valid head");
-        head.upgrade()
+        head.upgrade().map(<[u8]>::to_vec)
     };
     let offer = "Connection: keep-alive, Upgrade\r\nUpgrade: h2c, WebSocket\r\n\r\n";
     let of = |line: &str| asks(&format!("{line}\r\nHost: a\r\n{offer}"));
-    assert_eq!(of("GET /chat HTTP/1.1"), Some(&b"websocket"[..]));
+    assert_eq!(of("GET /chat HTTP/1.1"), Some(b"websocket".into()));
     assert_eq!(of("GET /chat HTTP/1.0"), None, "not in this version");
     assert_eq!(of("POST /chat HTTP/1.1"), None, "not by this method");
     assert_eq!(of("GET /chat HTTP/1.1\r\nContent-Length: 1"), None, "not with content");
     let offer = |protocol: &str| {
         asks(&format!("POST / HTTP/1.1\r\nHost: a\r\nConnection: upgrade\r\n{protocol}\r\n\r\n"))
     };
-    assert_eq!(offer("Upgrade: SPDY/3.1"), Some(&b"SPDY/3.1"[..]), "as `kubectl exec` does");
-    assert_eq!(offer("Upgrade: h2c"), None);
+    assert_eq!(offer("Upgrade: SPDY/3.1"), Some(b"SPDY/3.1".into()), "as `kubectl exec` does");
+    assert_eq!(offer("Upgrade: DERP"), Some(b"DERP".into()));
+    assert_eq!(offer("Upgrade: h2c, H2C-14, HTTP/2.0, TLS/1.2, a b, /"), None);
     assert_eq!(
         asks("GET / HTTP/1.1\r\nHost: a\r\nUpgrade: websocket\r\n\r\n"),
         None,

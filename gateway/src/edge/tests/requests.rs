@@ -27,8 +27,11 @@ async fn a_client_cannot_forge_or_remove_forwarding_headers() {
             let (status, seen) = get(&edge, "/", headers).await;
             let expected = "GET / HTTP/1.1\r\nHost: shop.example\r\nx-forwarded-for: 127.0.0.1\r\n\
                 x-forwarded-proto: http\r\nx-forwarded-host: shop.example\r\n\
-                forwarded: for=127.0.0.1;proto=http;host=\"shop.example\"\r\n\r\n";
-            assert_eq!((status, seen.as_str()), (200, expected));
+                forwarded: for=127.0.0.1;proto=http;host=\"shop.example\"\r\n\
+                x-forwarded-port: 80\r\nx-forwarded-scheme: http\r\nx-scheme: http\r\n\
+                x-real-ip: 127.0.0.1\r\n";
+            let (seen, id) = seen.split_once("x-request-id: ").expect("an ID");
+            assert_eq!((status, seen, id.trim().len()), (200, expected, 32));
         }
         let inside = json!({ "headers": [{ "name": "x-forwarded-for", "value": "192.0.2.66" }] });
         edge.first_rule().rule.condition = serde_json::from_value(inside).expect("a match");

@@ -80,3 +80,10 @@ async fn postgresql_clients_request_tls_before_they_send_sni() -> io::Result<()>
     );
     Ok(())
 }
+
+#[test]
+fn a_client_of_tls_1_0_has_a_server_name() {
+    let rest = b"\0\0\x02\0\x2f\x01\0\0\x0f\0\x17\0\0\0\0\0\x07\0\x05\0\0\x02Db";
+    let hello = [&b"\x16\x03\x01\0\x3e\x01\0\0\x3a\x03\x01"[..], &[7; 32], rest].concat();
+    assert_eq!(parse_server_name(&hello), Some(Some("db".into())));
+}

@@ -214,6 +214,7 @@ export function AccessPolicyForm() {
 }
 
 const JWT = ['spec', 'jwt'];
+const NO_AUDIENCE = [...JWT, 'allowMissingAudience'];
 
 function TokenIssuer() {
   const { value, set } = useForm();
@@ -234,6 +235,24 @@ function TokenIssuer() {
           </div>
           <ListField path={[...JWT, 'audiences']} noun="audience" blank="">
             {(path, index) => <TextField path={path} label={`Audience ${index + 1}`} />}
+          </ListField>
+          <Switch
+            label="Accept tokens without an audience"
+            checked={getIn(value, NO_AUDIENCE) === true}
+            onChange={(event) => set(NO_AUDIENCE, event.currentTarget.checked || undefined)}
+          />
+          <TextField path={[...JWT, 'cookie']} label="Cookie" help="It may carry the token too." />
+          <ListField
+            path={[...JWT, 'claimsToHeaders']}
+            noun="header"
+            blank={{ claim: '', header: '' }}
+          >
+            {(path) => (
+              <div className="fields">
+                <TextField path={[...path, 'claim']} label="Copy the claim" />
+                <TextField path={[...path, 'header']} label="To the header" />
+              </div>
+            )}
           </ListField>
         </>
       )}

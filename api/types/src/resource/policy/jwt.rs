@@ -4,23 +4,44 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::format::Format;
 use crate::limits;
-use crate::resource::validate::{FieldError, check_count, check_list, invalid};
+use crate::resource::route;
+use crate::resource::validate::{FieldError, check_count, check_list, invalid, is_token};
 
 /// Who issues the tokens that a policy accepts. Exactly one of `jwksUri` and `jwks` must be set.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct JwtProvider {
     /// The token's `iss` must be exactly this.
     pub issuer: String,
     /// The token's `aud` must contain one of these.
+    #[serde(default)]
     pub audiences: Vec<String>,
+    /// Also accepts a token without `aud`, which the issuer may have made for any service.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allow_missing_audience: bool,
     /// The URL from which gateways fetch the issuer's JSON Web Key Set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub jwks_uri: Option<String>,
     /// The issuer's public keys, as the text of a JSON Web Key Set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub jwks: Option<String>,
+    /// A cookie that may carry the token instead of the `Authorization` header.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cookie: Option<String>,
+    /// Claims that the service gets as headers. A client's own headers of these names are removed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub claims_to_headers: Vec<ClaimHeader>,
+}
+
+/// Copies a claim of a valid token to a request header.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ClaimHeader {
+    /// A claim's name, or a path to a nested claim.
+    pub claim: String,
+    pub header: String,
 }
 
 /// Matches a token if the claim has one of the values.
@@ -35,9 +56,35 @@ pub struct ClaimMatch {
 }
 
 impl JwtProvider {
+    pub(crate) fn format(&self) -> Format {
+        let is_ninth = self.allow_missing_audience
+            || self.cookie.is_some()
+            || !self.claims_to_headers.is_empty();
+        if is_ninth { Format::NINTH } else { Format::EIGHTH }
+    }
+
+    /// The accepted values of `aud`. `None` stands for a token without it.
+    pub fn accepted_audiences(&self) -> impl Iterator<Item = Option<&str>> {
+        let named = self.audiences.iter().map(|it| Some(it.as_str()));
+        named.chain(self.allow_missing_audience.then_some(None))
+    }
+
     pub(super) fn check(&self, field: &str) -> Result<(), FieldError> {
         check_text(&self.issuer, &format!("{field}.issuer"))?;
-        check_texts(&self.audiences, &format!("{field}.audiences"))?;
+        if !self.audiences.is_empty() {
+            check_texts(&self.audiences, &format!("{field}.audiences"))?;
+        } else if !self.allow_missing_audience {
+            let reason = "is empty; name the tokens' `aud`, or set `allowMissingAudience: true`";
+            return invalid(format!("{field}.audiences"), reason);
+        }
+        if self.cookie.as_ref().is_some_and(|name| !is_token(name)) {
+            return invalid(format!("{field}.cookie"), "is not a cookie name such as `session`");
+        }
+        let (copies, max) = (format!("{field}.claimsToHeaders"), limits::POLICY_RULES_MAX);
+        check_list(&copies, &self.claims_to_headers, max, |copy, field| {
+            check_text(&copy.claim, &format!("{field}.claim"))?;
+            route::check_mutable_header(&format!("{field}.header"), &copy.header)
+        })?;
         match (&self.jwks_uri, &self.jwks) {
             (Some(uri), None) => check_uri(uri, &format!("{field}.jwksUri")),
             (None, Some(keys)) => check_keys(keys, &format!("{field}.jwks")),

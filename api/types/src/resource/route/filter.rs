@@ -161,7 +161,7 @@ impl HeaderModifier {
 }
 
 /// Rejects framing and routing headers, which only gateways may change.
-pub(super) fn check_mutable_header(field: &str, name: &str) -> Result<(), FieldError> {
+pub(crate) fn check_mutable_header(field: &str, name: &str) -> Result<(), FieldError> {
     const RESERVED: [&str; 9] = [
         "connection",
         "content-length",

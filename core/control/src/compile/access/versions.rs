@@ -100,7 +100,16 @@ fn intersect_providers(
         (keys, _) => keys.clone(),
     };
     let is_same = one.issuer == other.issuer && one.jwks_uri == other.jwks_uri;
-    is_same.then(|| JwtProvider { audiences: shared.cloned().collect(), jwks, ..one.clone() })
+    // No client may write a header that either version's service trusts.
+    let added = other.claims_to_headers.iter().filter(|it| !one.claims_to_headers.contains(it));
+    is_same.then(|| JwtProvider {
+        audiences: shared.cloned().collect(),
+        allow_missing_audience: one.allow_missing_audience && other.allow_missing_audience,
+        jwks,
+        cookie: one.cookie.clone().filter(|_| one.cookie == other.cookie),
+        claims_to_headers: one.claims_to_headers.iter().chain(added).cloned().collect(),
+        ..one.clone()
+    })
 }
 
 /// The keys that two inline key sets share, so that adding or removing a key interrupts nothing.

@@ -18,7 +18,7 @@ type ClaimSet<'a> = BTreeSet<(&'a str, &'a str)>;
 
 pub(super) struct TokenClass<'a> {
     provider: &'a JwtProvider,
-    audience: &'a String,
+    audience: Option<&'a str>,
     claims: Rc<Claims>,
     /// Describes the token without its claims.
     origin: String,
@@ -26,11 +26,15 @@ pub(super) struct TokenClass<'a> {
 }
 
 impl<'a> TokenClass<'a> {
-    fn new(provider: &'a JwtProvider, audience: &'a String, set: &ClaimSet<'_>) -> Self {
+    fn new(provider: &'a JwtProvider, audience: Option<&'a str>, set: &ClaimSet<'_>) -> Self {
         let mut values: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
         set.iter().for_each(|(name, value)| values.entry(name).or_default().push(value));
         let claims = values.into_iter().map(|(name, values)| (name.to_owned(), values.into()));
-        let origin = format!(" with a token from {} for {audience}", provider.issuer);
+        let origin = format!(
+            " with a token from {} for {}",
+            provider.issuer,
+            audience.unwrap_or("no audience")
+        );
         let whose = set.iter().map(|(name, value)| format!(" whose {name} has {value}"));
         let text = format!("{origin}{}", whose.collect::<Vec<_>>().join(" and"));
         Self { provider, audience, claims: Rc::new(claims.collect()), origin, text }
@@ -41,7 +45,7 @@ impl VerifiedClaims for TokenClass<'_> {
     fn claims(&self, provider: &JwtProvider) -> Result<Rc<Claims>, TokenError> {
         let [own, wanted] =
             [self.provider, provider].map(|it| (&it.issuer, &it.jwks_uri, &it.jwks));
-        let is_valid = own == wanted && provider.audiences.contains(self.audience);
+        let is_valid = own == wanted && provider.accepted_audiences().any(|it| it == self.audience);
         is_valid.then(|| self.claims.clone()).ok_or(TokenError::Issuer)
     }
 }
@@ -63,7 +67,9 @@ pub(super) fn tokens(versions: [&[CompiledPolicy]; 2]) -> Option<Vec<TokenClass<
             continue;
         }
         for set in allowed.iter().flat_map(|one| denied.iter().map(move |other| one | other)) {
-            tokens.extend(provider.audiences.iter().map(|it| TokenClass::new(provider, it, &set)));
+            tokens.extend(
+                provider.accepted_audiences().map(|it| TokenClass::new(provider, it, &set)),
+            );
             if tokens.len() > limits::PLAN_REQUESTS_MAX {
                 return None;
             }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use rialto_types::edge::{EdgeListener, EdgeRule, EdgeSettings, EdgeTable, ObjectName};
 use rialto_types::id::ServiceName;
-use rialto_types::resource::service::ServicePort;
+use rialto_types::resource::service::{AppProtocol, ServicePort};
 
 use super::attach::{Attachments, served_hostnames};
 use super::backends::ResolvedRoute;
@@ -64,7 +64,8 @@ fn without_hosts(listener: &CheckedListener<'_>) -> Option<EdgeListener> {
     })
 }
 
-/// A port has one protocol. If routes differ, HTTP/2 wins over HTTP, and HTTP over TCP.
+/// A port has one protocol. If routes differ, HTTP wins over TCP. With both versions of HTTP, each
+/// request decides.
 fn add_ports(
     services: &mut BTreeMap<ServiceName, Vec<ServicePort>>,
     used: &[(ServiceName, ServicePort)],
@@ -73,7 +74,13 @@ fn add_ports(
         let ports = services.entry(service.clone()).or_default();
         let key = |it: &ServicePort| (it.port, it.app_protocol.transport());
         match ports.binary_search_by_key(&key(port), key) {
-            Ok(at) => ports[at].app_protocol = ports[at].app_protocol.max(port.app_protocol),
+            Ok(at) => {
+                ports[at].app_protocol = match (ports[at].app_protocol, port.app_protocol) {
+                    (AppProtocol::Tcp, other) | (other, AppProtocol::Tcp) => other,
+                    (one, other) if one == other => one,
+                    _ => AppProtocol::Auto,
+                }
+            }
             Err(at) => ports.insert(at, port.clone()),
         }
     }
