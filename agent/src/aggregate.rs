@@ -23,7 +23,7 @@ use rialto_types::snapshot::HeadlessEndpoint;
 use rialto_types::usage::EndpointUsage;
 
 use crate::gateways::Advertised;
-use crate::provider::{self, HealthCheckSpec, Registry, RegistryService};
+use crate::provider::{self, HealthCheckSpec, ProbeKind, Registry, RegistryService};
 
 pub mod change;
 
@@ -83,7 +83,15 @@ impl Aggregator {
         let services = BTreeMap::new();
         let callers = Arc::default();
         let usage = BTreeMap::new();
-        let table = Arc::new(LocalTable { cluster, epoch, revision: 0, services, callers, usage });
+        let table = Arc::new(LocalTable {
+            cluster,
+            epoch,
+            revision: 0,
+            services,
+            callers,
+            usage,
+            tls: Arc::default(),
+        });
         Self {
             epoch,
             registry: None,
@@ -154,7 +162,8 @@ impl Aggregator {
                 || table.epoch != self.table.epoch
                 || table.services != self.table.services
                 || table.callers != self.table.callers
-                || table.usage != self.table.usage,
+                || table.usage != self.table.usage
+                || table.tls != self.table.tls,
             report: self.report.revision == 0 || report != *self.report.report,
             summaries: summaries != self.summaries,
         };
@@ -243,6 +252,7 @@ impl Aggregator {
             revision: self.table.revision,
             services: services.collect(),
             callers: registry.callers.clone(),
+            tls: registry.tls.clone(),
             usage: self.usage_by_service(compiled),
         }
     }
@@ -322,6 +332,9 @@ fn check_targets(registry: &Registry) -> BTreeMap<CheckTarget, HealthCheckSpec> 
         let Some(check) = &service.check else { continue };
         let targets =
             service.endpoints.iter().filter_map(|endpoint| check_target(name, check, endpoint));
+        let policy = registry.tls.find(name, check.port, check.probe != ProbeKind::Tcp);
+        let tls = policy.map(|it| (it.clone(), registry.tls.client_certificate.clone()));
+        let check = HealthCheckSpec { tls, ..check.clone() };
         checks.extend(targets.map(|target| (target, check.clone())));
     }
     checks

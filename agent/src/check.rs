@@ -12,6 +12,7 @@ use rialto_routing::health::{ActiveHealthCheck, check};
 use rialto_types::duration;
 use rialto_types::local::EndpointHealth;
 use rialto_types::usage::EndpointUsage;
+use rialto_wire::endpoint_tls::EndpointConnector;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{AbortHandle, JoinSet};
 
@@ -20,6 +21,7 @@ use crate::events::sleep_until;
 use crate::limits;
 use crate::provider::HealthCheckSpec;
 
+mod connect;
 mod grpc;
 mod load;
 mod probe;
@@ -81,6 +83,7 @@ struct Checker {
     queued: VecDeque<CheckTarget>,
     probes: JoinSet<ProbeResult>,
     probe_number: u64,
+    connector: EndpointConnector,
     changes: VecDeque<CheckResult>,
 }
 
@@ -205,9 +208,10 @@ impl Checker {
                     self.probe_number += 1;
                     let number = self.probe_number;
                     let probe = entry.spec.probe.clone();
+                    let tls = entry.spec.tls.clone().map(|it| (self.connector.clone(), it));
                     let target = target.clone();
                     let handle = self.probes.spawn(async move {
-                        let result = probe::run(&probe, target.address).await;
+                        let result = probe::run(&probe, target.address, tls).await;
                         ProbeResult { target, number, result }
                     });
                     entry.running = Some((number, handle));

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use rialto_types::duration;
 use rialto_types::id::InstanceId;
+use rialto_wire::identity::host_cert::CertificateFiles;
 use serde::{Deserialize, Serialize};
 
 use crate::discovery::config::DiscoveryConfig;
@@ -48,6 +49,18 @@ pub struct Config {
     pub certificate_grace: Duration,
     /// Enables edge gateways outside Kubernetes.
     pub edge: Option<EdgeFilesConfig>,
+    #[serde(default)]
+    pub backend_tls: BackendTlsConfig,
+}
+
+/// TLS from gateways and health checks to endpoints.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct BackendTlsConfig {
+    /// A directory of YAML files with BackendTLSPolicies and their ConfigMaps, in a fleet.
+    pub objects: Option<PathBuf>,
+    /// The agent and each gateway read these files themselves.
+    pub client_certificate: Option<CertificateFiles>,
 }
 
 /// Where the Gateways of a VM fleet are.
@@ -147,6 +160,8 @@ pub enum Error {
          all three"
     )]
     EdgePods,
+    #[error("`backendTls.objects` is for fleets; in Kubernetes, apply the policies to the cluster")]
+    TlsFiles,
     #[error(transparent)]
     Discovery(crate::discovery::config::Error),
 }
@@ -165,6 +180,9 @@ impl Config {
             return Err(Error::NoSelector);
         }
         let RegistrySource::Kubernetes(kubernetes) = &self.registry else { return Ok(()) };
+        if self.backend_tls.objects.is_some() {
+            return Err(Error::TlsFiles);
+        }
         if self.edge.is_some() {
             return Err(Error::EdgeFiles);
         }

@@ -41,6 +41,7 @@ use crate::config::{Config, RegistrySource};
 use crate::discovery::provider::FleetProvider;
 use crate::discovery::store::StateFile;
 use crate::documents::{EventLoop, Inputs, Outputs};
+use crate::edge::backend_tls::TlsUpdate;
 use crate::edge::files::EdgeFiles;
 use crate::edge::{self, ConnectedEdges, EdgeTables};
 use crate::external::{ExternalRegistry, ExternalResolver, ExternalSpecs, SpecStore};
@@ -198,7 +199,7 @@ impl RunningAgent {
         };
         // Start the loop last, so that every subscriber sees its first update as a change.
         let external = start_external(&mut tasks, config, *in_cluster, &control);
-        let inputs = Inputs { check_results, gateway_events, usage, external };
+        let inputs = Inputs { check_results, gateway_events, usage, external, tls: edges.tls };
         let aggregator = Aggregator::new(cluster.clone(), *epoch);
         let main = EventLoop::new(config, aggregator, inputs, metrics, outputs);
         start_loop(&mut tasks, fleet, *in_cluster, main);
@@ -240,6 +241,7 @@ impl RunningAgent {
 }
 
 struct EdgeChannels {
+    tls: watch::Receiver<TlsUpdate>,
     tables: watch::Receiver<Option<EdgeTables>>,
     connected: watch::Sender<ConnectedEdges>,
     findings: watch::Receiver<Vec<Finding>>,
@@ -268,7 +270,14 @@ fn start_edges(
     let (sender, findings) = watch::channel(Vec::new());
     let reporting = edge::findings::report(compiled, tables.clone(), streams, sender);
     spawn(tasks, "the findings about Gateways", reporting);
-    EdgeChannels { tables, connected, findings }
+    let (updates, tls) = watch::channel(TlsUpdate::default());
+    let name = "the reader of BackendTLSPolicies";
+    match (joined.in_cluster, config.backend_tls.objects.clone()) {
+        (Some(kube), _) => spawn(tasks, name, kube.tls_controller(tables.clone(), updates).run()),
+        (None, Some(path)) => spawn(tasks, name, edge::files::backend_tls::run(path, updates)),
+        (None, None) => drop(updates.send_replace(TlsUpdate::without_policies())),
+    }
+    EdgeChannels { tls, tables, connected, findings }
 }
 
 fn start_external(

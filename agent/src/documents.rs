@@ -12,7 +12,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant;
 
+use crate::edge::backend_tls::TlsUpdate;
 use crate::limits;
+use rialto_types::edge::{CertificateFiles, TlsTable};
 use rialto_types::error::Chain;
 use rialto_types::finding::Finding;
 use rialto_types::id::{InstanceId, ServiceName};
@@ -63,6 +65,7 @@ pub(crate) struct Inputs {
     /// Endpoint load as the platform reports it.
     pub(crate) usage: watch::Receiver<BTreeMap<ServiceName, EndpointUsage>>,
     pub(crate) external: watch::Receiver<Option<Arc<ExternalRegistry>>>,
+    pub(crate) tls: watch::Receiver<TlsUpdate>,
 }
 
 pub(crate) struct EventLoop {
@@ -78,7 +81,9 @@ pub(crate) struct EventLoop {
     skipped: Vec<String>,
     /// The provider's latest registry, without the external services.
     discovered: Option<provider::Registry>,
-    external_findings: Vec<Finding>,
+    /// About external services and BackendTLSPolicies.
+    added_findings: Vec<Finding>,
+    client_certificate: Option<CertificateFiles>,
 }
 
 impl EventLoop {
@@ -102,7 +107,12 @@ impl EventLoop {
             failing: BTreeMap::new(),
             skipped: Vec::new(),
             discovered: None,
-            external_findings: Vec::new(),
+            added_findings: Vec::new(),
+            client_certificate: config
+                .backend_tls
+                .client_certificate
+                .clone()
+                .map(|it| CertificateFiles { chain: it.certificate_file, key: it.key_file }),
         }
     }
 
@@ -119,6 +129,7 @@ impl EventLoop {
             tokio::select! {
                 event = provider.next() => self.handle_registry(event),
                 Ok(()) = self.inputs.external.changed() => self.apply_registry(),
+                Ok(()) = self.inputs.tls.changed() => self.apply_registry(),
                 checked = self.inputs.check_results.recv() => {
                     let Some(checked) = checked else { return };
                     self.handle_check(checked);
@@ -178,7 +189,13 @@ impl EventLoop {
     fn apply_registry(&mut self) {
         let Some(mut registry) = self.discovered.clone() else { return };
         let external = self.inputs.external.borrow_and_update().clone().unwrap_or_default();
-        self.external_findings = external.add_to(&mut registry);
+        self.added_findings = external.add_to(&mut registry);
+        let tls = self.inputs.tls.borrow_and_update().clone();
+        self.added_findings.extend(tls.findings(&registry));
+        let Some(policies) = tls.policies else { return };
+        let client_certificate = self.client_certificate.clone();
+        registry.tls =
+            Arc::new(TlsTable { client_certificate, ..policies.table(|it| registry.ports_of(it)) });
         self.aggregator.handle_registry(registry);
         let checks = self.aggregator.check_targets();
         self.failing.retain(|target, _| checks.contains_key(target));
@@ -239,7 +256,7 @@ impl EventLoop {
         let has_registry = self.discovered.is_some();
         let mut findings =
             findings::collect(&self.outputs.errors.borrow(), has_registry, &self.failing);
-        findings.extend(self.external_findings.iter().cloned());
+        findings.extend(self.added_findings.iter().cloned());
         findings.extend(self.gateways.duplicate_ids().map(findings::duplicate_id));
         let unreported = self.aggregator.unreported_reasons().map(str::to_owned);
         let skipped: Vec<String> = self.skipped.iter().cloned().chain(unreported).collect();

@@ -17,6 +17,7 @@ use tokio::sync::watch;
 
 use crate::events::send_if_changed;
 
+pub(crate) mod backend_tls;
 pub(crate) mod files;
 pub(crate) mod findings;
 
@@ -63,6 +64,7 @@ pub(crate) const UNUSABLE_NAME: &str =
 pub(crate) fn empty_table(gateway: &GatewayName) -> EdgeTable {
     let GatewayName { namespace, name } = gateway;
     EdgeTable {
+        client_certificate: None,
         gateway: ObjectName { namespace: namespace.clone(), name: name.to_string() },
         settings: EdgeSettings::default(),
         listeners: Vec::new(),

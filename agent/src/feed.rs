@@ -351,7 +351,8 @@ impl TableSubscriber {
                     Err(_) => return "the agent is stopping",
                 },
                 // After the local table, so that the first routes have their endpoints.
-                message = self.edge.next(), if self.sent.table.is_some() => Some(message),
+                message = self.edge.next(self.sent.format.unwrap_or_default()),
+                    if self.sent.table.is_some() => Some(message),
                 due = beat.next() => match due {
                     HeartbeatTick::TimedOut => return "heartbeat timeout",
                     HeartbeatTick::Send => Some(ToPart::Heartbeat(self.heartbeat())),

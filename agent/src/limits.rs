@@ -314,3 +314,6 @@ pub(crate) const REJOIN_TIME_MAX: Duration = Duration::from_secs(20);
 /// The maximum step by which an agent raises its epoch above its predecessor's. The step differs by
 /// agent, so that two with the same predecessor do not choose the same epoch.
 pub(crate) const EPOCH_STEP_MAX: u64 = 1_000;
+
+/// Entries in a policy's status, as Gateway API's CRDs allow.
+pub(crate) const POLICY_ANCESTORS_MAX: usize = 16;

@@ -6,6 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
+use rialto_types::edge::{CertificateFiles, EndpointTls, TlsTable};
 use rialto_types::id::{InstanceId, Namespace, ResourceName, ServiceName};
 use rialto_types::local::LocalCaller;
 use rialto_types::report::{ReportedExport, VirtualIps};
@@ -26,6 +27,7 @@ pub trait Provider: Send + 'static {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[expect(clippy::large_enum_variant, reason = "one exists at a time, usually the large one")]
 pub enum RegistryEvent {
     /// The full registry, which replaces the previous one.
     Replaced(Registry),
@@ -55,6 +57,15 @@ pub struct Registry {
     pub named_endpoints: BTreeMap<ServiceName, Vec<NamedEndpoint>>,
     /// Why the registry file is invalid. Its part of this registry is then the last valid one.
     pub errors: Vec<RegistryError>,
+    /// The main loop adds it to a provider's registry.
+    pub tls: Arc<TlsTable>,
+}
+
+impl Registry {
+    pub(crate) fn ports_of(&self, service: &ServiceName) -> Vec<ServicePort> {
+        let ports = self.services.get(service).into_iter().flat_map(|it| &it.ports);
+        ports.map(RegistryPort::as_service_port).collect()
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -138,13 +149,18 @@ pub struct HealthCheckSpec {
     pub timeout: Duration,
     pub unhealthy_after: u32,
     pub healthy_after: u32,
+    pub tls: Option<CheckTls>,
 }
+
+/// The BackendTLSPolicy of a checked port, and the client certificate.
+pub type CheckTls = (Arc<EndpointTls>, Option<CertificateFiles>);
 
 impl HealthCheckSpec {
     /// A TCP health check of `port` with default settings.
     pub fn tcp(port: u16) -> Self {
         Self {
             probe: ProbeKind::Tcp,
+            tls: None,
             port,
             interval: limits::CHECK_INTERVAL_DEFAULT,
             timeout: limits::CHECK_TIMEOUT_DEFAULT,

@@ -153,6 +153,7 @@ impl Federation {
         let identity = Identity::new(enrolled.svid, enrolled.bundle);
         let channel = transport::connect(vec![agent], &identity, expected);
         let empty = LocalTable {
+            tls: Default::default(),
             cluster: cluster.clone(),
             epoch: 0,
             revision: 0,

@@ -33,6 +33,7 @@ use crate::observe::FlowInfo;
 use crate::shared::{Tables, WorkerState};
 
 mod caller_grant;
+pub(crate) mod dial;
 pub(crate) mod inbound;
 pub(crate) mod outbound;
 pub(crate) mod peer;

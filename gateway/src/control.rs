@@ -136,7 +136,7 @@ impl Gateway {
             .with_context(|| format!("cannot listen on the admin address {}", config.admin))?;
         let admin = listener.local_addr().context("the admin listener has no address")?;
 
-        let edge = edge.map(|edge| EdgeControl::new(edge, &cluster)).transpose()?;
+        let edge = edge.map(|edge| EdgeControl::new(edge, &cluster));
         let metrics = Arc::new(Metrics { memory: config.memory_budget(), ..Metrics::default() });
         let (access_log, tracer, telemetry) = telemetry::start(&config, (&id, &cluster), &metrics)?;
         let mut tunnel = config.tunnel_options(&metrics);

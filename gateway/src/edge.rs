@@ -9,8 +9,9 @@
 //! ```
 
 use std::any::Any;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
+use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -46,12 +47,14 @@ mod certificates;
 mod config;
 mod control;
 mod forwarded;
+mod handshakes;
 mod stage;
 
 pub(crate) use accept::FRONTEND;
 use certificates::CertificateStore;
 pub use config::{EdgeConfig, EdgeTunnelConfig};
 pub(crate) use control::{EdgeControl, EdgeUpdate, explain, reload_certificates};
+use handshakes::{ClientChain, Handshakes};
 
 /// What the workers of an edge share. It outlives every table.
 #[derive(Debug)]
@@ -65,6 +68,8 @@ pub(crate) struct EdgeState {
     pub(crate) certificates: CertificateStore,
     limiter: Mutex<ClientLimiter>,
     is_stopping: AtomicBool,
+    /// The last failure of each authorizer, and its time.
+    authorizer_failures: Mutex<BTreeMap<ServiceName, (Instant, String)>>,
     connections: Family<ListenerLabels, Counter>,
 }
 
@@ -78,6 +83,7 @@ struct ListenerLabels {
 #[derive(Debug)]
 pub(crate) struct EdgeView {
     pub(crate) router: EdgeRouter,
+    handshakes: Handshakes,
     pub(crate) state: Arc<EdgeState>,
 }
 
@@ -95,23 +101,25 @@ struct EdgeClient {
     /// Whether the edge terminates TLS.
     is_tls: bool,
     is_postgres: bool,
+    chain: ClientChain,
     /// `None` for HTTP, where each request has its own.
     backend: Option<(ServiceName, u16)>,
 }
 
 impl EdgeState {
-    pub(crate) fn new(config: &EdgeConfig, cluster: &ClusterName) -> Result<Self, rustls::Error> {
+    pub(crate) fn new(config: &EdgeConfig, cluster: &ClusterName) -> Self {
         let GatewayName { namespace, name } = config.gateway.clone();
-        Ok(Self {
+        Self {
             name: ServiceName::new(namespace, name),
             caller: SpiffeId::edge_caller(&trust_domain(cluster), &config.gateway),
             addresses: config.addresses.clone(),
             handshake_time_max: config.handshake_time_max,
-            certificates: CertificateStore::new()?,
+            certificates: CertificateStore::default(),
             limiter: Mutex::default(),
             is_stopping: AtomicBool::new(false),
             connections: Family::default(),
-        })
+            authorizer_failures: Mutex::default(),
+        }
     }
 
     pub(crate) fn register(&self, registry: &mut Registry) {
@@ -155,6 +163,16 @@ impl EdgeState {
         self.certificates.is_waiting(listener)
     }
 
+    fn authorizer_findings(&self) -> Vec<Finding> {
+        let mut failures = self.authorizer_failures.lock();
+        failures.retain(|_, (at, _)| at.elapsed() < limits::AUTHORIZER_FINDING_TIME);
+        let findings = failures.values().take(limits::EDGE_FINDINGS_MAX).map(|(_, text)| {
+            Finding::new("authorizers", FindingLevel::Failed, text.clone())
+                .with_fix("start it, let the edge call it, and check the filter's `protocol`")
+        });
+        findings.collect()
+    }
+
     /// Makes the health path fail from now on.
     pub(crate) fn begin_stopping(&self) {
         self.is_stopping.store(true, Ordering::Relaxed);
@@ -171,9 +189,9 @@ impl FrontendTable for EdgeView {
     }
 
     fn routes_to(&self, wanted: &ServiceName) -> bool {
-        let mut backends = self.router.table().rules.iter().flat_map(|rule| &rule.backends);
+        let mut targets = self.router.table().rules.iter().flat_map(|rule| rule.targets());
         wanted.is_local()
-            || backends.any(|backend| match &backend.target {
+            || targets.any(|target| match target {
                 BackendTarget::Import { service, .. } => service == wanted,
                 BackendTarget::Local { .. } | BackendTarget::Invalid { .. } => false,
             })
@@ -202,11 +220,17 @@ impl EdgeView {
     /// rules that `before` has too.
     fn new(table: Arc<EdgeTable>, state: Arc<EdgeState>, before: Option<&Self>) -> Self {
         state.certificates.add(&table);
+        let handshakes = Handshakes::new(&table, before.map(|it| &it.handshakes));
         let router = match before {
             Some(before) => before.router.updated(table),
             None => EdgeRouter::new(table),
         };
-        Self { router, state }
+        Self { router, handshakes, state }
+    }
+
+    fn server_config(&self, listener: &EdgeListener) -> Option<Arc<rustls::ServerConfig>> {
+        let handshake = self.handshakes.of(self.router.table(), listener)?;
+        self.state.certificates.server_config(listener, &handshake.template)
     }
 
     pub(crate) fn settings(&self) -> &EdgeSettings {
@@ -238,6 +262,7 @@ impl EdgeView {
         let certificates = self.state.certificates.findings(identity::now());
         let owner = FindingOwner::Namespace(table.gateway.namespace.clone());
         let findings = unbound.chain(certificates).chain(missing.map(finding));
+        let findings = findings.chain(self.state.authorizer_findings());
         let dead = dead_backends(local, table).into_iter().take(limits::EDGE_FINDINGS_MAX);
         let dead = dead.map(|service| {
             let text = "an edge routes to it, and it has no healthy endpoint";
@@ -274,6 +299,7 @@ impl EdgeView {
             server_name: None,
             is_tls: false,
             is_postgres: false,
+            chain: ClientChain::default(),
             backend: None,
         })
     }
@@ -291,7 +317,25 @@ impl EdgeView {
 impl EdgeClient {
     fn connection(&self) -> EdgeConnection<'_> {
         let server_name = self.server_name.as_deref();
-        EdgeConnection { transport: self.transport, port: self.port, server_name }
+        EdgeConnection {
+            transport: self.transport,
+            port: self.port,
+            server_name,
+            client: Some(self.peer),
+        }
+    }
+
+    /// What to tell the service about the client's certificate. Fails if it needs a valid one.
+    fn certificate(&self, view: &EdgeView) -> Result<Option<Rc<str>>, RouteLoss> {
+        // All listeners of a port that terminate TLS have the same CAs.
+        let table = view.router.table();
+        let mut listeners = table.listeners.iter().filter(|it| self.is_tls && it.port == self.port);
+        let found = listeners.find_map(|it| Some((it, it.client_validation.as_ref()?)));
+        let Some((listener, validation)) = found else { return Ok(None) };
+        let described = view.handshakes.of(table, listener).and_then(|it| self.chain.describe(it));
+        (described.is_some() || validation.is_optional)
+            .then_some(described)
+            .ok_or(RouteLoss::Withdrawn)
     }
 
     /// Selects the backend of a connection or UDP flow. The error is the `reason` metric label.
@@ -322,8 +366,9 @@ impl Grant for EdgeClient {
     fn recheck(&self, tables: &Tables) -> Result<(), Revocation> {
         let (service, port) = self.backend.as_ref().expect("routed before it is proxied");
         let backend = Destination { service, port: *port };
-        let router = &EdgeView::of(tables).router;
-        router.recheck_connection(self.connection(), backend).map_err(revocation)
+        let view = EdgeView::of(tables);
+        self.certificate(view).map_err(revocation)?;
+        view.router.recheck_connection(self.connection(), backend).map_err(revocation)
     }
 }
 
@@ -345,7 +390,8 @@ fn revocation(loss: RouteLoss) -> Revocation {
 
 /// The `reason` metric label for a request or connection that the router refuses.
 fn refusal_reason(error: &CallError) -> &'static str {
-    const REASONS: [(Code, &str); 3] = [
+    const REASONS: [(Code, &str); 4] = [
+        (Code::AccessDenied, "client_address"),
         (Code::RouteUnmatched, "no_route"),
         (Code::RouteWithoutBackend, "invalid_backend"),
         (Code::Misdirected, "misdirected"),

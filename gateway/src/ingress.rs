@@ -13,7 +13,7 @@ use std::{fmt, io};
 use nix::errno::Errno;
 use rialto_gateway_io::datagrams;
 use rialto_gateway_io::socket::set_options;
-use rialto_gateway_io::socket::tls::ClientTls;
+use rialto_gateway_io::socket::tls::SocketTls;
 use rialto_routing::choose;
 use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::id::{EndpointName, ServiceName, VipKey};
@@ -48,7 +48,7 @@ pub(crate) struct Downstream {
     pub(crate) endpoint: Option<EndpointName>,
     pub(crate) port: u16,
     /// Set if this gateway terminates the client's TLS.
-    pub(crate) tls: Option<Rc<ClientTls>>,
+    pub(crate) tls: Option<Rc<SocketTls>>,
 }
 
 /// The socket to which local workloads send datagrams for a service's port.

@@ -221,6 +221,14 @@ pub(crate) const RELOAD_CATCH_UP_TIME_MAX: Duration = Duration::from_secs(12);
 pub(crate) const UNSERVED_DRAIN_TIME: Duration = Duration::from_secs(2);
 /// How much of a client's own request ID is logged: more than any usual format has.
 pub(crate) const EDGE_REQUEST_ID_BYTES_MAX: usize = 128;
+/// The TLS handshake with an endpoint, which may be an external service on another continent.
+pub(crate) const ENDPOINT_HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(3);
+/// An authorizer's whole response. It may have to ask an identity provider.
+pub(crate) const AUTHORIZER_TIME_MAX: Duration = Duration::from_secs(5);
+/// Its size, which allows for a sign-in page.
+pub(crate) const AUTHORIZER_RESPONSE_BYTES_MAX: usize = 256 * 1024;
+/// How long `rialto check` names an authorizer after its last failure.
+pub(crate) const AUTHORIZER_FINDING_TIME: Duration = Duration::from_secs(60);
 /// The largest `tunnel.outageMax`. Waiting flows hold their memory and their permits.
 pub(crate) const OUTAGE_CONFIGURED_MAX: Duration = Duration::from_secs(600);
 /// A connection that has been idle for this long is left out of metrics and reports.

@@ -15,6 +15,7 @@ use rialto_gateway_tunnel::quic::StrayDatagrams;
 use rialto_routing::admission::AuditDenial;
 use rialto_types::finding::Finding;
 use rialto_wire::admin::IdentityMetrics;
+use rialto_wire::endpoint_tls::EndpointConnector;
 use rialto_wire::identity::Identity;
 use rialto_wire::otlp::ExportMetrics;
 use tokio::sync::watch;
@@ -110,6 +111,7 @@ pub struct Metrics {
     pub ejections: Counter,
     pub transit_bytes: Counter,
     pub throttled_bytes: Counter,
+    pub(crate) endpoint_tls: EndpointConnector,
     pub uninspected_connections: Counter,
     pub udp_evictions: Counter,
     pub listener_failures: Counter,

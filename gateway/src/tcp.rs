@@ -5,15 +5,13 @@
 //! elsewhere without anything having been delivered. The client's bytes wait in the kernel.
 //! `early_data` has the exceptions, which save a round trip on a long path.
 
-use rialto_gateway_io::socket::configure;
 use rialto_routing::failure::retry::AttemptFailure;
 use rialto_routing::health::EndpointOutcome;
 use rialto_types::error::{Chain, Code};
-use rialto_types::resource::service::Transport;
-use tokio::net::TcpStream;
-use tokio::time::timeout;
+use rialto_types::resource::service::{AppProtocol, Transport};
 
 use self::copy::TcpRelayError;
+use crate::call::dial::{EndpointSocket, TlsDialer};
 use crate::call::outbound::revoked_by_peer;
 use crate::call::{AttemptError, EndpointAttempt};
 use crate::limits;
@@ -57,16 +55,16 @@ fn record_relay_result(flow: &mut FlowInfo, relayed: RelayResult, client_is_done
 async fn connect(
     shared: &WorkerState,
     attempt: &EndpointAttempt<'_>,
-) -> Result<TcpStream, AttemptError> {
+) -> Result<EndpointSocket, AttemptError> {
     let endpoint = attempt.endpoint(Transport::Tcp);
-    let connecting = TcpStream::connect(endpoint.address);
-    match timeout(limits::ENDPOINT_CONNECT_TIME_MAX, connecting).await {
-        Ok(Ok(stream)) => {
-            configure(&stream);
+    let (tls, time_max) =
+        (TlsDialer::of(shared, attempt, false), limits::ENDPOINT_CONNECT_TIME_MAX);
+    match EndpointSocket::dial(endpoint.address, tls.as_deref(), AppProtocol::Tcp, time_max).await {
+        Ok(stream) => {
             shared.health.observe_endpoint(endpoint, EndpointOutcome::Success);
             Ok(stream)
         }
-        Ok(Err(_)) | Err(_) => {
+        Err(_) => {
             let outcome = EndpointOutcome::ConnectFailure;
             shared.health.observe_endpoint(endpoint, outcome);
             Err(AttemptError::new(AttemptFailure::NotConnected, "connect_failed"))

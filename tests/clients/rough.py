@@ -14,7 +14,9 @@ from harness import programs
 from harness.federation import ADMIN_PORTS, GATEWAY, Federation, Json, reference, resource
 from harness.processes import Address, Command, running, wait_for
 
-ADDED_BY_EDGE = {"forwarded", "x-forwarded-for", "x-forwarded-host", "x-forwarded-proto"}
+ADDED_BY_EDGE = {"forwarded", "x-real-ip", "x-request-id", "x-scheme"} | {
+    f"x-forwarded-{it}" for it in ("for", "host", "port", "proto", "scheme")
+}
 LISTENERS = {"http": "HTTP", "http2": "HTTP", "grpc": "HTTP", "udp": "UDP"}
 OUTAGE_SECONDS = 2
 

@@ -54,7 +54,10 @@ export class ControlPlane {
     const data = join(this.directory, id);
     const config = JSON.stringify({ id, data, listen: any, rest: any, admin: any, ...more });
     const options = ['--config', this.file(`${id}.yaml`, config), '--log', 'error'];
-    const child = spawn(BINARY, ['bridge', ...options], { env: { ...process.env, ...this.env }, stdio: ['ignore', 'pipe', 'inherit'] });
+    const child = spawn(BINARY, ['bridge', ...options], {
+      env: { ...process.env, ...this.env },
+      stdio: ['ignore', 'pipe', 'inherit'],
+    });
     this.#children.push(child);
     for await (const line of createInterface(child.stdout)) {
       if (line.startsWith('rest ')) this.nodes.push(`http://${line.slice(5)}`);

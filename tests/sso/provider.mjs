@@ -118,8 +118,10 @@ export async function startProvider(redirectUrl, tls, { hasDeviceFlow = true } =
       return request.socket.destroy();
     }
     if (!request.headers['user-agent']) return response.writeHead(403).end();
-    if (tls?.requestCert && request.url === '/token' && !request.socket.authorized) return response.writeHead(403).end();
-    if (!hasDeviceFlow && request.url === '/device/auth') return response.writeHead(401).end('{"error": "invalid_client"}');
+    if (tls?.requestCert && request.url === '/token' && !request.socket.authorized)
+      return response.writeHead(403).end();
+    if (!hasDeviceFlow && request.url === '/device/auth')
+      return response.writeHead(401).end('{"error": "invalid_client"}');
     if (control.failsRevocations && request.url.endsWith('/revocation'))
       return response.writeHead(503).end();
     if (request.url.startsWith('/interaction/')) return interact(provider, request, response);

@@ -8,7 +8,18 @@ import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { ControlPlane } from './control-plane.mjs';
-import { account, api, beginInBrowser, logIn, newPage, plane, signInOnCommandLine, start, statuses, stop } from './fixture.mjs';
+import {
+  account,
+  api,
+  beginInBrowser,
+  logIn,
+  newPage,
+  plane,
+  signInOnCommandLine,
+  start,
+  statuses,
+  stop,
+} from './fixture.mjs';
 import { issueCertificate } from './provider.mjs';
 
 before(() => {

@@ -1,4 +1,4 @@
-//! The client of the gRPC Health Checking Protocol (`grpc.health.v1`), over HTTP/2 without TLS.
+//! The client of the gRPC Health Checking Protocol (`grpc.health.v1`).
 
 use std::net::SocketAddr;
 
@@ -9,6 +9,7 @@ use tonic::client::Grpc;
 use tonic::transport::Endpoint;
 use tonic_prost::ProstCodec;
 
+use super::connect::{ProbeTls, connect, host};
 use super::load;
 use crate::limits;
 
@@ -48,13 +49,21 @@ pub(super) enum Error {
 }
 
 /// Returns the load that the endpoint reports. The caller sets the timeout.
-pub(super) async fn check(address: SocketAddr, service: &str) -> Result<EndpointUsage, Error> {
+pub(super) async fn check(
+    address: SocketAddr,
+    service: &str,
+    tls: ProbeTls,
+) -> Result<EndpointUsage, Error> {
     let not_connected = |error: tonic::transport::Error| {
         Error::Connect(address, anyhow::Error::new(error).root_cause().to_string())
     };
     let endpoint = Endpoint::from_shared(format!("http://{address}")).map_err(not_connected)?;
     let endpoint = endpoint.user_agent("rialto-check").map_err(not_connected)?;
-    let channel = endpoint.connect().await.map_err(not_connected)?;
+    let scheme = if tls.is_some() { "https" } else { "http" };
+    let origin = format!("{scheme}://{}", host(address, &tls)).parse().expect("a host");
+    let connector = tower::service_fn(move |_| connect(address, tls.clone(), "h2"));
+    let channel =
+        endpoint.origin(origin).connect_with_connector(connector).await.map_err(not_connected)?;
     let mut client = Grpc::new(channel).max_decoding_message_size(limits::CHECK_HEADER_BYTES_MAX);
     client.ready().await.map_err(not_connected)?;
 

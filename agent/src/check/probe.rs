@@ -5,10 +5,12 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use socket2::SockRef;
-use tokio::net::{TcpSocket, TcpStream};
+use tokio::io::AsyncWriteExt as _;
+use tokio::net::TcpSocket;
 
 use rialto_types::usage::EndpointUsage;
 
+use super::connect::{ProbeStream, ProbeTls, connect, host};
 use super::{grpc, load};
 use crate::limits;
 use crate::provider::ProbeKind;
@@ -26,17 +28,28 @@ pub(super) enum Error {
 }
 
 /// Returns the load that the endpoint reports.
-pub(super) async fn run(probe: &ProbeKind, address: SocketAddr) -> Result<EndpointUsage, Error> {
+pub(super) async fn run(
+    probe: &ProbeKind,
+    address: SocketAddr,
+    tls: ProbeTls,
+) -> Result<EndpointUsage, Error> {
     let not_connected = |error| Error::Connect(address, error);
     match probe {
+        ProbeKind::Tcp if tls.is_some() => {
+            let stream = connect(address, tls, "").await.map_err(not_connected)?;
+            // Only to spare the server a log line.
+            let _ = stream.into_inner().shutdown().await;
+            Ok(EndpointUsage::default())
+        }
         ProbeKind::Tcp => {
             probe_tcp(address).await.map_err(not_connected)?;
             Ok(EndpointUsage::default())
         }
-        ProbeKind::Grpc { service } => Ok(grpc::check(address, service).await?),
+        ProbeKind::Grpc { service } => Ok(grpc::check(address, service, tls).await?),
         ProbeKind::Http { path } => {
-            let stream = TcpStream::connect(address).await.map_err(not_connected)?;
-            match probe_http(stream, address, path).await {
+            let host = host(address, &tls);
+            let stream = connect(address, tls, "http/1.1").await.map_err(not_connected)?;
+            match probe_http(stream, host, path).await {
                 Some((200..400, usage)) => Ok(usage),
                 Some((status, _)) => Err(Error::Status { path: path.clone(), address, status }),
                 None => Err(Error::NoResponse { path: path.clone(), address }),
@@ -57,20 +70,16 @@ async fn probe_tcp(address: SocketAddr) -> io::Result<()> {
 
 /// Returns the status of `GET path` and the reported load. Drops the connection without reading the
 /// body.
-async fn probe_http(
-    stream: TcpStream,
-    address: SocketAddr,
-    path: &str,
-) -> Option<(u16, EndpointUsage)> {
+async fn probe_http(stream: ProbeStream, host: String, path: &str) -> Option<(u16, EndpointUsage)> {
     let request = http::Request::get(path)
-        .header(http::header::HOST, address.to_string())
+        .header(http::header::HOST, host)
         .header(http::header::USER_AGENT, "rialto-check")
         .header(http::header::CONNECTION, "close")
         .body(http_body_util::Empty::<bytes::Bytes>::new())
         .ok()?;
     let (mut sender, connection) = hyper::client::conn::http1::Builder::new()
         .max_buf_size(limits::CHECK_HEADER_BYTES_MAX)
-        .handshake(hyper_util::rt::TokioIo::new(stream))
+        .handshake(stream)
         .await
         .ok()?;
     let response = sender.send_request(request);

@@ -46,7 +46,10 @@ async fn a_tcp_health_check_does_not_reach_the_application() {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a listener");
     let address = listener.local_addr().expect("an address");
     for _ in 0..3 {
-        assert_eq!(probe::run(&ProbeKind::Tcp, address).await.ok(), Some(EndpointUsage::default()));
+        assert_eq!(
+            probe::run(&ProbeKind::Tcp, address, None).await.ok(),
+            Some(EndpointUsage::default())
+        );
     }
     let caller = TcpStream::connect(address).await.expect("the listener is there");
     let (_, accepted) = listener.accept().await.expect("a connection");
@@ -66,7 +69,7 @@ async fn the_http_status_determines_health() {
     ] {
         let address = server(answer).await;
         let probe = ProbeKind::Http { path: "/healthz".into() };
-        assert_eq!(probe::run(&probe, address).await.is_ok(), passed, "{answer:?}");
+        assert_eq!(probe::run(&probe, address, None).await.is_ok(), passed, "{answer:?}");
     }
 }
 
@@ -99,7 +102,7 @@ async fn endless_response_headers_fail_the_health_check() {
         let _ = stream.write_all(b"HTTP/1.1 200 OK\r\n").await;
         while stream.write_all(b"x: yyyyyyyyyyyyyyyyyyyyyyyyyyyyyyy\r\n").await.is_ok() {}
     });
-    assert!(probe::run(&ProbeKind::Http { path: "/".into() }, address).await.is_err());
+    assert!(probe::run(&ProbeKind::Http { path: "/".into() }, address, None).await.is_err());
 }
 
 #[tokio::test]

@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use anyhow::Context;
 use futures::FutureExt;
+use rialto_routing::edge::CaBundles;
 use rialto_types::finding::Finding;
 use rialto_types::id::{ClusterName, InstanceId, ServiceName};
 use rialto_types::local::LocalTable;
@@ -26,10 +27,11 @@ use super::join::load_or_join;
 use crate::aggregate::VersionedReport;
 use crate::config::{AgentMode, Config, KubernetesConfig};
 use crate::edge::EdgeTables;
+use crate::edge::backend_tls::TlsUpdate;
 use crate::kubernetes::api::KubeClient;
 use crate::kubernetes::cluster_local::{AliasedServices, ClusterLocalController};
 use crate::kubernetes::diagnose::{ClusterDiagnostics, hostnames};
-use crate::kubernetes::edge::EdgeController;
+use crate::kubernetes::edge::{EdgeController, TlsController};
 use crate::kubernetes::identity::IdentitySecret;
 use crate::kubernetes::import::{ServiceController, SnapshotForwarder};
 use crate::kubernetes::lease::Election;
@@ -61,6 +63,7 @@ pub(super) struct InCluster {
     gateway_routes: watch::Sender<Option<GatewayRoutes>>,
     gateway_route_statuses: watch::Sender<Option<GatewayRouteStatuses>>,
     snapshot: watch::Sender<Option<Arc<Snapshot>>>,
+    bundles: watch::Sender<Option<CaBundles>>,
     pub(super) reviewer: TokenReviewer,
 }
 
@@ -84,6 +87,7 @@ impl InCluster {
                 config.edge.is_none().then(GatewayRouteStatuses::default),
             ),
             snapshot: watch::Sender::default(),
+            bundles: watch::Sender::default(),
             identity_secret: IdentitySecret::new(api.clone(), &namespace, &config.identity_secret),
             reviewer: TokenReviewer {
                 api: api.clone(),
@@ -199,6 +203,21 @@ impl InCluster {
         }
     }
 
+    pub(super) fn tls_controller(
+        &self,
+        tables: watch::Receiver<Option<EdgeTables>>,
+        updates: watch::Sender<TlsUpdate>,
+    ) -> TlsController {
+        let writes_statuses = self.config.mode == AgentMode::Control;
+        TlsController {
+            api: self.api.clone(),
+            writes_statuses,
+            tables,
+            bundles: self.bundles.clone(),
+            updates,
+        }
+    }
+
     /// Starts the controller of edge gateways, if they are enabled.
     pub(super) fn start_edge(
         &self,
@@ -216,6 +235,7 @@ impl InCluster {
             agent_address: config.advertise.clone().unwrap_or_default(),
             identity: identity.clone(),
             routes: self.gateway_routes.subscribe(),
+            bundles: self.bundles.subscribe(),
             report,
             snapshot: self.snapshot.subscribe(),
             tables,

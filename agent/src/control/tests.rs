@@ -237,6 +237,7 @@ async fn start_control_plane(stop: &CancellationToken) -> (StubControlPlane, Str
 fn config(folder: &Path, token: Option<String>) -> Config {
     let any = SocketAddr::from(([127, 0, 0, 1], 0));
     Config {
+        backend_tls: Default::default(),
         id: "agent".parse().expect("an id"),
         data_folder: folder.join("agent"),
         registry: RegistrySource::Static(folder.join("fleet.yaml")),

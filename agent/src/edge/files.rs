@@ -9,12 +9,13 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use rialto_routing::edge::{self, EdgeCompilation, EdgeInputs};
+use rialto_routing::edge::{self, CaBundles, EdgeCompilation, EdgeInputs};
 use rialto_types::edge::RouteKey;
 use rialto_types::error::Chain;
 use rialto_types::finding::{Finding, FindingLevel, FindingOwner};
 use rialto_types::report::ClusterReport;
 use rialto_wire::identity;
+use rialto_wire::identity::foreign::clean_bundle;
 use tokio::sync::watch;
 
 use super::findings::{publish_findings, status_findings};
@@ -26,6 +27,7 @@ use crate::limits;
 use crate::provider::static_file::FileWatch;
 
 mod ages;
+pub(crate) mod backend_tls;
 mod document;
 
 use ages::RouteAges;
@@ -46,13 +48,7 @@ impl EdgeFiles {
         let mut saved: RouteAges = ages_file.load().unwrap_or_default();
         let mut directory = Directory { ages: saved.clone(), ..Directory::default() };
         loop {
-            let path = self.config.objects.clone();
-            let polling = tokio::task::spawn_blocking(move || {
-                let is_changed = directory.poll(&path);
-                (directory, is_changed)
-            });
-            let (polled, is_changed) = polling.await.expect("reading files does not panic");
-            directory = polled;
+            let is_changed = directory.refresh(self.config.objects.clone()).await;
             let Ok(has_new_report) = self.report.has_changed() else { return };
             if is_changed || has_new_report {
                 self.publish(&mut directory);
@@ -69,9 +65,8 @@ impl EdgeFiles {
         let report = self.report.borrow_and_update().clone();
         let may_publish = findings.is_empty() || self.tables.borrow().is_some();
         if let Some(report) = report.filter(|_| may_publish) {
-            let (mut inputs, duplicates) =
-                directory.inputs(&report.report, &self.config.certificates);
-            findings.extend(duplicates.iter().map(file_finding));
+            let (mut inputs, skipped) = directory.inputs(&report.report, &self.config.certificates);
+            findings.extend(skipped.iter().map(file_finding));
             directory.ages.assign(&mut inputs.routes, identity::now());
             inputs.served_settings = super::served_settings(&self.tables);
             let compilation = edge::compile(&inputs);
@@ -100,6 +95,14 @@ struct ObjectFile {
 }
 
 impl Directory {
+    async fn refresh(&mut self, path: PathBuf) -> bool {
+        let mut directory = std::mem::take(self);
+        let polling = tokio::task::spawn_blocking(move || (directory.poll(&path), directory));
+        let is_changed;
+        (is_changed, *self) = polling.await.expect("reading files does not panic");
+        is_changed
+    }
+
     /// Reads what changed, and returns whether anything may have.
     fn poll(&mut self, path: &Path) -> bool {
         let paths = match list(path) {
@@ -126,19 +129,32 @@ impl Directory {
         is_changed
     }
 
+    fn objects(&self) -> impl DoubleEndedIterator<Item = &FileObject> {
+        self.files.values().flat_map(|file| file.objects.values())
+    }
+
+    fn bundles(&self) -> CaBundles {
+        let bundle = |object: &FileObject| {
+            let FileObject::ConfigMap(name, data) = object else { return None };
+            Some((name.clone(), clean_bundle(data.get("ca.crt")?)?))
+        };
+        // The earliest file wins.
+        Arc::new(self.objects().rev().filter_map(bundle).collect())
+    }
+
     fn errors(&self) -> impl Iterator<Item = &String> {
         self.error.iter().chain(self.files.values().filter_map(|file| file.error.as_ref()))
     }
 
-    /// The inputs of compilation, and the objects that an earlier file defines too.
+    /// The inputs of compilation, and the objects that are left out.
     fn inputs(&self, report: &ClusterReport, certificates: &Path) -> (EdgeInputs, Vec<String>) {
         let mut inputs = EdgeInputs { services: local_services(report), ..EdgeInputs::default() };
         let mut seen = BTreeSet::new();
-        let mut duplicates = Vec::new();
+        let mut skipped = Vec::new();
         for (path, file) in &self.files {
             for (title, object) in &file.objects {
                 if !seen.insert(title) {
-                    duplicates.push(format!("{}: {title} is in an earlier file", path.display()));
+                    skipped.push(format!("{}: {title} is in an earlier file", path.display()));
                     continue;
                 }
                 match object.clone() {
@@ -147,6 +163,10 @@ impl Directory {
                     }
                     FileObject::Route(route) => inputs.routes.push(route),
                     FileObject::Grant(grant) => inputs.grants.push(grant),
+                    FileObject::TlsPolicy(_) => {
+                        let place = "belongs in the agent's `backendTls.objects`";
+                        skipped.push(format!("{}: {title} {place}", path.display()));
+                    }
                     FileObject::Namespace(name, labels) => {
                         inputs.namespaces.insert(name, labels);
                     }
@@ -161,7 +181,7 @@ impl Directory {
             inputs.gateways.iter().flat_map(|it| edge::permitted_secrets(it, &inputs.grants));
         let secrets = secrets.map(|name| (name.clone(), certificate_files(certificates, &name)));
         let secrets = secrets.collect();
-        (EdgeInputs { secrets, ..inputs }, duplicates)
+        (EdgeInputs { secrets, bundles: self.bundles(), ..inputs }, skipped)
     }
 }
 

@@ -41,7 +41,7 @@ pub(crate) fn status_findings(compilation: &EdgeCompilation) -> Vec<Finding> {
     findings
 }
 
-fn problem(
+pub(crate) fn problem(
     about: &impl ToString,
     object: &ObjectName,
     conditions: &[Condition],
@@ -50,7 +50,9 @@ fn problem(
     let Condition { reason, message, .. } = conditions.iter().find(|it| match it.kind {
         ConditionKind::Accepted | ConditionKind::ResolvedRefs => !it.is_true,
         ConditionKind::Conflicted => it.is_true,
-        ConditionKind::Programmed | ConditionKind::OverlappingTLSConfig => false,
+        ConditionKind::Programmed
+        | ConditionKind::OverlappingTLSConfig
+        | ConditionKind::InsecureFrontendValidationMode => false,
     })?;
     let level = if is_served { FindingLevel::Warning } else { FindingLevel::Failed };
     let text = format!("{}: {message}", reason.as_str());
@@ -59,7 +61,7 @@ fn problem(
 }
 
 /// Failures before warnings, and a limited number for each owner.
-fn most_urgent(mut findings: Vec<Finding>) -> Vec<Finding> {
+pub(crate) fn most_urgent(mut findings: Vec<Finding>) -> Vec<Finding> {
     findings.sort_by_key(|finding| finding.level != FindingLevel::Failed);
     let mut counts = BTreeMap::new();
     findings.retain(|finding| {

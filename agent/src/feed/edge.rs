@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use rialto_types::edge::{EdgeChange, EdgeTable};
+use rialto_types::format::Format;
 use rialto_types::id::GatewayName;
 use rialto_wire::grpc::EdgeDocument;
 use rialto_wire::grpc::local_reply::Message;
@@ -28,13 +29,13 @@ impl EdgeSubscription {
 
     /// Waits until the Gateway's table differs from the one last sent. A deleted Gateway has an
     /// empty table, which closes the edge's listeners. Cancel-safe.
-    pub(super) async fn next(&mut self) -> Message {
+    pub(super) async fn next(&mut self, reader: Format) -> Message {
         while let Some(gateway) = &self.gateway
             && self.tables.changed().await.is_ok()
         {
             let Some(tables) = self.tables.borrow_and_update().clone() else { continue };
             let table = match tables.get(gateway) {
-                Some(Some(table)) => table.clone(),
+                Some(Some(table)) => table.clone().for_reader(reader),
                 Some(None) => continue,
                 None => Arc::new(empty_table(gateway)),
             };

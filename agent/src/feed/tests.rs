@@ -93,6 +93,7 @@ fn table(revision: u64, endpoints: u8) -> Arc<LocalTable> {
     };
     let endpoints = (0..endpoints).map(endpoint).collect();
     Arc::new(LocalTable {
+        tls: Default::default(),
         cluster: "east".parse().expect("a cluster name"),
         epoch: 1,
         revision,
@@ -137,6 +138,7 @@ fn edge_tables(ports: &[(&str, u16)]) -> Option<EdgeTables> {
         let name: GatewayName = name.parse().expect("a name");
         let mut table = crate::edge::empty_table(&name);
         table.listeners.push(rialto_types::edge::EdgeListener {
+            client_validation: None,
             name: "web".into(),
             port: *port,
             protocol: rialto_types::edge::ListenerProtocol::Http,
@@ -168,7 +170,7 @@ async fn an_edge_gets_only_the_changes_of_its_own_gateway() {
     let mut edge = EdgeSubscription::new(Some("shop/public".parse().expect("a name")), receiver);
     let mut served: Option<rialto_types::edge::EdgeTable> = None;
     let mut ports = || {
-        let next = match (edge.next().now_or_never()?, &served) {
+        let next = match (edge.next(Format::CURRENT).now_or_never()?, &served) {
             (ToPart::Edge(whole), None) => whole.to_table().ok(),
             (ToPart::EdgeChange(delta), Some(before)) => delta.to_change().ok()?.apply(before),
             (other, _) => panic!("{other:?}"),

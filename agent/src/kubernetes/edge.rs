@@ -13,7 +13,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use rialto_routing::edge::{EdgeCompilation, EdgeCompiler, PortsByService, RouteStatuses};
+use rialto_routing::edge::{
+    CaBundles, EdgeCompilation, EdgeCompiler, PortsByService, RouteStatuses,
+};
 use rialto_types::edge::ObjectName;
 use rialto_types::finding::Finding;
 use rialto_types::id::ClusterName;
@@ -35,6 +37,7 @@ use crate::edge::{EdgeTables, local_services, publish_tables};
 use crate::events::{send_if_changed, services_changed};
 use crate::limits;
 
+mod backend_tls;
 mod cache;
 mod inputs;
 mod manifest;
@@ -42,6 +45,7 @@ mod plan;
 mod status;
 mod writer;
 
+pub(crate) use backend_tls::TlsController;
 use cache::{EdgeCache, EdgeObject};
 pub use manifest::EdgePodsConfig;
 use manifest::PodContext;
@@ -55,6 +59,7 @@ pub(crate) struct EdgeController {
     /// The `HOST:PORT` at which edges reach the agent.
     pub(crate) agent_address: String,
     pub(crate) identity: Identity,
+    pub(crate) bundles: watch::Receiver<Option<CaBundles>>,
     pub(crate) routes: watch::Receiver<Option<GatewayRoutes>>,
     pub(crate) report: watch::Receiver<Option<VersionedReport>>,
     pub(crate) snapshot: watch::Receiver<Option<Arc<Snapshot>>>,
@@ -85,6 +90,7 @@ impl EdgeController {
                 Some((source, update)) = updates.recv() => cache.handle(&source, update),
                 Ok(()) = self.routes.changed() => {}
                 Ok(()) = self.report.changed() => {}
+                Ok(()) = self.bundles.changed() => {}
                 Ok(()) = services_changed(&mut self.snapshot, previous.snapshot.as_deref()) => {}
                 Ok(()) = failures.changed() => {}
                 Ok(()) = renewals.changed() => {}
@@ -117,6 +123,11 @@ impl EdgeController {
         let report = self.report.borrow_and_update().clone();
         let (routes, report) = routes.zip(report).filter(|_| cache.is_complete())?;
         let mut inputs = inputs::collect(cache);
+        let needs_bundles =
+            inputs.gateways.iter().flat_map(|it| &it.spec).any(|it| it.tls.validates_clients());
+        if needs_bundles {
+            inputs.bundles = self.bundles.borrow_and_update().clone()?;
+        }
         inputs.routes = routes.values().map(|it| it.route.clone()).collect();
         inputs.services = previous.services(&report.report);
         inputs.imports.clone_from(&previous.imports);

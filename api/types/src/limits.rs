@@ -322,3 +322,10 @@ pub const IMPORT_REQUEST_SERVICES_MAX: usize = 1_000;
 pub const IMPORT_WAIT_MAX: Duration = Duration::from_secs(4);
 /// How often a component looks for imports that it has used.
 pub const IMPORT_RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Ranges in one list of allowed or denied clients. Each request is compared with all of them.
+pub const EDGE_CLIENT_RANGES_MAX: usize = 256;
+/// One `ca.crt`: about forty certificates. It travels in every table that uses it.
+pub const CA_BUNDLE_BYTES_MAX: usize = 64 * 1024;
+/// The CA certificates of a cluster's BackendTLSPolicies: a quarter of the largest message.
+pub const BACKEND_TLS_BYTES_MAX: usize = 2 * 1024 * 1024;

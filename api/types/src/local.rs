@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use crate::edge::{TlsTable, is_default};
 use crate::format::Format;
 use crate::id::{AccountName, ClusterName, Namespace, ResourceName, ServiceName};
 use crate::resource::service::Transport;
@@ -27,6 +28,8 @@ pub struct LocalTable {
     /// The average utilization of each service's endpoints, where known.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub usage: BTreeMap<ServiceName, EndpointUsage>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub tls: Arc<TlsTable>,
 }
 
 /// The delta between two tables of the same epoch.
@@ -40,6 +43,9 @@ pub struct LocalChange {
     /// New or changed utilization; `None` removes it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub usage: BTreeMap<ServiceName, Option<EndpointUsage>>,
+    /// The new one, if it has changed.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub tls: Option<Arc<TlsTable>>,
 }
 
 impl LocalTable {
@@ -54,9 +60,23 @@ impl LocalTable {
         Self { usage: BTreeMap::new(), ..self.clone() }
     }
 
+    /// A gateway without TLS to endpoints gets no port that a policy on its ServiceImport encrypts.
+    fn without_tls(&self) -> Self {
+        let mut table = Self { tls: Arc::default(), ..self.clone() };
+        for service in self.tls.ports.keys() {
+            for endpoint in table.services.get_mut(service).into_iter().flat_map(Arc::make_mut) {
+                endpoint.ports.retain(|port, _| self.tls.find(service, *port, false).is_none());
+            }
+        }
+        table
+    }
+
     /// Converts the table for an older gateway, to which callers it cannot represent are unknown.
     #[must_use]
     pub fn for_reader(self: Arc<Self>, reader: Format) -> Arc<Self> {
+        if reader < Format::NINTH && !is_default(&self.tls) {
+            return Arc::new(self.without_tls()).for_reader(reader);
+        }
         if reader < Format::SEVENTH && !self.usage.is_empty() {
             return Arc::new(self.without_usage()).for_reader(reader);
         }
@@ -86,6 +106,7 @@ impl LocalChange {
                 false => differences(&before.callers, &after.callers),
             },
             usage: differences(&before.usage, &after.usage),
+            tls: (before.tls != after.tls).then(|| after.tls.clone()),
         }
     }
 
@@ -97,6 +118,7 @@ impl LocalChange {
             apply_delta(Arc::make_mut(&mut after.callers), self.callers);
         }
         apply_delta(&mut after.usage, self.usage);
+        after.tls = self.tls.unwrap_or(after.tls);
         after
     }
 }

@@ -28,6 +28,7 @@ pub mod crypto;
 mod disk_errors;
 pub mod file;
 pub mod fingerprint;
+pub mod foreign;
 pub mod host_cert;
 pub mod issuer;
 pub mod key;

@@ -16,6 +16,7 @@
 pub mod admin;
 pub mod control_plane;
 pub mod digest;
+pub mod endpoint_tls;
 pub mod enroll;
 pub mod grpc;
 pub mod heartbeat;

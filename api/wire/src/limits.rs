@@ -105,3 +105,12 @@ pub(crate) const SMALL_SEGMENT_BYTES: u32 = 1_160;
 /// The QUIC version with which an agent probes the addresses of a gateway. It is reserved (RFC 9000
 /// section 15), so the gateway responds with a Version Negotiation packet and keeps no state.
 pub const TUNNEL_PROBE_VERSION: u32 = 0x7a6a_5a4a;
+
+/// How often the client certificate for endpoints is read again, as often as an edge's own.
+pub(crate) const ENDPOINT_CERTIFICATE_INTERVAL: Duration = Duration::from_secs(2);
+/// How long a failed handshake with an endpoint is reported after it last happened.
+pub(crate) const ENDPOINT_TLS_FINDING_TIME: Duration = Duration::from_secs(60);
+/// TLS configurations for endpoints: more than a cluster has policies. Beyond it, all are dropped.
+pub(crate) const ENDPOINT_TLS_CONFIGS_MAX: usize = 4_096;
+/// Policies with failed handshakes in one report: a screenful.
+pub(crate) const ENDPOINT_TLS_FINDINGS_MAX: usize = 16;

@@ -8,6 +8,8 @@
 //!          backend ---> crate::choose, on snapshot_view and local_view
 //! ```
 
+mod backend_tls;
+mod bundles;
 mod client;
 pub mod compile;
 pub mod explain;
@@ -18,12 +20,13 @@ mod proxy_protocol;
 mod router;
 mod view;
 
+pub use backend_tls::TlsPolicies;
 pub use client::{client_address, trusts_forwarded_headers};
 pub use compile::{
     CompiledGateway, EdgeCompilation, EdgeCompiler, RouteStatuses, compile, permitted_secrets,
 };
 pub use explain::{ListenerFaults, explain};
-pub use inputs::{EdgeInputs, PortsByService, SecretError};
+pub use inputs::{CaBundles, EdgeInputs, PortsByService, SecretError};
 pub use limiter::ClientLimiter;
 pub use proxy_protocol::{ProxyHeader, ProxyHeaderError, parse_proxy_header};
 pub use router::{

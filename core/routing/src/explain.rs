@@ -4,6 +4,7 @@ use std::convert::identity;
 use std::time::Instant;
 
 use rialto_types::api::{ExplainRequest, ExplainStep, Explanation};
+use rialto_types::edge::Trust;
 use rialto_types::error::Code;
 use rialto_types::id::{ClusterName, ServiceName, Timestamp};
 use rialto_types::local::LocalTable;
@@ -126,6 +127,7 @@ fn trace_request(
             return policies::explain_fallback(snapshot, failed, caller.ok(), refusal, steps);
         }
     };
+    explain_tls(table, &choice, protocol, steps);
     let denied =
         check_access(choice.backend, steps).or_else(|| check_faults(choice.backend, steps));
     if denied.is_none() {
@@ -147,6 +149,23 @@ fn explain_without_gateway(
         "to `{backend}` port {port}; no gateway of `{cluster}` responded, so the serving cluster \
          is Unknown"
     )
+}
+
+/// Only the endpoint's own cluster knows its policies.
+fn explain_tls(
+    table: &LocalTable,
+    choice: &choose::Choice<'_>,
+    protocol: AppProtocol,
+    steps: &mut Vec<ExplainStep>,
+) {
+    let is_local = matches!(choice.target, choose::RouteTarget::Local { .. });
+    let tls = table.tls.find(choice.backend, choice.port, protocol.is_http());
+    let Some(tls) = tls.filter(|_| is_local && protocol != AppProtocol::Udp) else { return };
+    let effect = match tls.trust {
+        Trust::Nothing => "is invalid, so no connection is made".into(),
+        Trust::System | Trust::Bundle(_) => format!("demands TLS to {}", tls.server_name),
+    };
+    steps.step(Stage::Endpoint, format_args!("BackendTLSPolicy {} {effect}", tls.policy));
 }
 
 fn flow_kind<'a>(

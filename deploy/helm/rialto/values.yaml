@@ -189,3 +189,10 @@ monitoring:
   labels: {}
   # Add `prometheus.io/scrape` and related annotations to the pods.
   annotations: false
+
+# TLS from gateways to endpoints (docs/tasks/backend-tls.md).
+backendTls:
+  # Lets the agent read BackendTLSPolicies, and ConfigMaps in every namespace. `edge.enabled` does too.
+  enabled: false
+  # A Secret in the release's namespace with `tls.crt` and `tls.key`, which gateways present.
+  clientCertificateSecret: ""

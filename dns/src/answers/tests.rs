@@ -61,6 +61,7 @@ fn changes_are_visible_immediately() {
     let cluster: ClusterName = "east".parse().expect("a cluster name");
     let name = "books/names".parse().expect("a service name");
     names.set_table(Arc::new(rialto_types::local::LocalTable {
+        tls: Default::default(),
         cluster,
         epoch: 1,
         revision: 1,

@@ -45,6 +45,8 @@ pub struct BodyDecoder {
     reset_code: Option<u32>,
     extension_bytes: usize,
     body_bytes: u64,
+    /// The sum of the sizes of the chunks so far.
+    chunk_bytes: Option<u64>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -94,6 +96,7 @@ impl BodyDecoder {
             reset_code: None,
             extension_bytes: 0,
             body_bytes: 0,
+            chunk_bytes: (framing == Framing::Chunked).then_some(0),
         };
         body.limit_trailers(&HeaderLimits::default());
         body
@@ -150,6 +153,11 @@ impl BodyDecoder {
     /// Bytes forwarded so far, excluding the framing of the neutral form.
     pub fn body_bytes(&self) -> u64 {
         self.body_bytes
+    }
+
+    /// The least size of the content, without any framing.
+    pub fn content_bytes(&self) -> u64 {
+        self.chunk_bytes.unwrap_or(self.body_bytes)
     }
 
     /// Consumes `input` until it is empty or the body is complete, and appends the bytes to forward
@@ -317,6 +325,7 @@ impl BodyDecoder {
             (BodyState::ChunkExtension { .. }, _) => return Err(CodecError::ChunkExtension),
             (BodyState::ChunkSizeLf { size: 0 }, b'\n') => BodyState::Trailers,
             (BodyState::ChunkSizeLf { size }, b'\n') => {
+                self.chunk_bytes = self.chunk_bytes.map(|sum| sum.saturating_add(size));
                 let data_bytes = usize::try_from(size).unwrap_or(usize::MAX);
                 self.extension_bytes = self.extension_bytes.saturating_sub(data_bytes);
                 BodyState::ChunkData(size)

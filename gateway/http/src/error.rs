@@ -99,6 +99,8 @@ pub enum CodecError {
     Http2TrailerTooLarge,
     #[error("the body length does not match `content-length`")]
     LengthMismatch,
+    #[error("the body is larger than the route allows")]
+    BodyTooLarge,
     #[error("a peer gateway sent a body frame that is not valid")]
     Frame,
     #[error("a trailer is not `NAME: VALUE` on one line")]
@@ -143,6 +145,7 @@ impl CodecError {
             Self::StatusLine => (400, "status_line"),
             Self::Target | Self::TargetCharacter | Self::Http2TargetTooLong => (400, "target"),
             Self::LengthMismatch => (400, "length_mismatch"),
+            Self::BodyTooLarge => (413, "body_too_large"),
             Self::Frame => (400, "frame"),
             Self::Version => (505, "version"),
             Self::Http2Preface => (505, "http2_preface"),

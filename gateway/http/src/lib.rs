@@ -10,6 +10,7 @@
 //! An HTTP/1.1 message keeps its wire format. An HTTP/2 message takes the neutral form
 //! (`head::neutral`, `frames`), and is only converted for a receiver that needs HTTP/1.1.
 
+pub mod authorizer;
 pub mod body;
 pub mod chunks;
 pub mod config;

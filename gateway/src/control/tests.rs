@@ -334,6 +334,7 @@ fn table(cluster: ClusterName, origin: SocketAddr) -> LocalTable {
         hostname: None,
     };
     LocalTable {
+        tls: Default::default(),
         cluster,
         epoch: 1,
         revision: 1,

@@ -5,17 +5,17 @@ use std::net::SocketAddr;
 use std::rc::Rc;
 
 use rialto_gateway_io::memory::MemoryBudget;
-use rialto_gateway_io::socket::tls::ClientTls;
+use rialto_gateway_io::socket::tls::SocketTls;
 use rialto_gateway_io::socket::{peek_until, reset_on_drop};
 use rialto_routing::edge;
-use rialto_types::edge::{EdgeSettings, ListenerProtocol};
+use rialto_types::edge::{EdgeListener, EdgeSettings, ListenerProtocol};
 use rialto_types::finding::Finding;
 use rialto_types::resource::service::Transport;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::{EdgeClient, EdgeView};
+use super::{ClientChain, EdgeClient, EdgeView};
 use crate::http::HttpContext;
 use crate::ingress::{Downstream, FailedListeners};
 use crate::metrics::Side;
@@ -86,17 +86,18 @@ async fn accept(
     budget: &MemoryBudget,
 ) -> Result<EdgeClient, AcceptFailure> {
     use AcceptFailure::{Closed, Refused};
-    let EdgeView { router, state } = view;
+    let EdgeView { router, state, .. } = view;
     let port = client.port;
-    if view.settings().proxy_protocol {
+    let is_own = |it: &&EdgeListener| it.port == port && it.protocol != ListenerProtocol::Udp;
+    let listeners = || router.table().listeners.iter().filter(is_own);
+    if listeners().any(|it| view.settings().expects_proxy_header(&it.name)) {
         client.source = read_source(view.settings(), &mut client.stream, client.source).await?;
     }
     let peer = client.source.ip().to_canonical();
     let mut accepted = view.admit(peer, Transport::Tcp, port).map_err(Refused)?;
     let mut protocol = router.port_protocol(Transport::Tcp, port).ok_or(Refused("no_route"))?;
     if protocol.is_tls() {
-        let mut listeners = router.table().listeners.iter();
-        if listeners.any(|it| it.port == port && it.protocol.is_tls() && !it.protocol.is_http()) {
+        if listeners().any(|it| !it.protocol.is_http()) {
             accepted.is_postgres =
                 tcp::accept_ssl_request(&mut client.stream).await.map_err(|_| Closed)?;
         }
@@ -104,14 +105,17 @@ async fn accept(
         let listener = router.listener(accepted.connection()).ok_or(Refused("server_name"))?;
         protocol = listener.protocol;
         if protocol.terminates_tls() {
-            let config = state.certificates.server_config(listener);
+            let config = view.server_config(listener);
             let config = config.ok_or(Refused("no_certificate"))?;
-            let tls = ClientTls::accept(config, &client.stream, budget).await.map_err(|error| {
+            let tls = SocketTls::accept(config, &client.stream, budget).await.map_err(|error| {
                 tracing::debug!(client = %peer, %error, "TLS handshake failed");
                 Refused(TLS_HANDSHAKE)
             })?;
+            accepted.chain = ClientChain::new(tls.peer_certificates());
             client.tls = Some(Rc::new(tls));
             accepted.is_tls = true;
+            // A resumed session may have outlived its certificate.
+            accepted.certificate(view).map_err(|_| Refused("client_certificate"))?;
         }
     }
     state.count_connection(port, protocol);

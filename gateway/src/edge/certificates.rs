@@ -22,7 +22,7 @@ use rialto_types::error::Chain;
 use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::id::Timestamp;
 use rialto_types::text::plain_pem;
-use rialto_wire::identity::{self, crypto, host_cert};
+use rialto_wire::identity::{self, host_cert};
 use rustls::ServerConfig;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
@@ -32,9 +32,8 @@ use rustls::sign::CertifiedKey;
 use crate::limits;
 use crate::metrics::ReasonLabel;
 
+#[derive(Default)]
 pub(crate) struct CertificateStore {
-    /// All listeners and workers share its session cache and ticket keys.
-    template: ServerConfig,
     entries: RwLock<BTreeMap<CertificateFiles, StoredCertificate>>,
     /// By port and hostname.
     listeners: RwLock<BTreeMap<(u16, String), ListenerHistory>>,
@@ -134,16 +133,6 @@ impl StoredCertificate {
 }
 
 impl CertificateStore {
-    pub(super) fn new() -> Result<Self, rustls::Error> {
-        let mut template = ServerConfig::builder_with_provider(Arc::clone(crypto::provider()))
-            .with_safe_default_protocol_versions()?
-            .with_no_client_auth()
-            .with_cert_resolver(Arc::new(ListenerCertificates(Vec::new())));
-        template.ticketer = rustls::crypto::aws_lc_rs::Ticketer::new()?;
-        let (entries, listeners, loads, expiry) = Default::default();
-        Ok(Self { template, entries, listeners, loads, expiry })
-    }
-
     pub(super) fn register(&self, registry: &mut Registry) {
         let help = "changes of certificate files, by outcome";
         registry.register("certificate_loads", help, self.loads.clone());
@@ -188,12 +177,16 @@ impl CertificateStore {
     }
 
     /// The configuration for one handshake. `None` if the listener has no usable certificate.
-    pub(crate) fn server_config(&self, listener: &EdgeListener) -> Option<Arc<ServerConfig>> {
+    pub(crate) fn server_config(
+        &self,
+        listener: &EdgeListener,
+        template: &ServerConfig,
+    ) -> Option<Arc<ServerConfig>> {
         let usable = self.certificates_of(listener);
         if usable.is_empty() {
             return None;
         }
-        let mut config = self.template.clone();
+        let mut config = template.clone();
         config.cert_resolver = Arc::new(ListenerCertificates(usable));
         if listener.protocol.is_http() {
             config.alpn_protocols = ["h2", "http/1.1", "http/1.0"].map(Vec::<u8>::from).into();

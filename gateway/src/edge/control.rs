@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Instant;
 
-use anyhow::Context as _;
 use rialto_routing::edge;
 use rialto_routing::explain::LocalView;
 use rialto_routing::runtime::Runtime;
@@ -52,10 +51,10 @@ pub(crate) enum EdgeUpdate {
 }
 
 impl EdgeControl {
-    pub(crate) fn new(config: &EdgeConfig, cluster: &ClusterName) -> anyhow::Result<Self> {
-        let state = EdgeState::new(config, cluster).context("cannot set up TLS for listeners")?;
+    pub(crate) fn new(config: &EdgeConfig, cluster: &ClusterName) -> Self {
+        let state = EdgeState::new(config, cluster);
         let (table, documents) = Default::default();
-        Ok(Self { cluster: cluster.clone(), state: Arc::new(state), table, documents })
+        Self { cluster: cluster.clone(), state: Arc::new(state), table, documents }
     }
 
     /// Returns once all new flows use the update. The workers get nothing, and so open no listener,
@@ -94,13 +93,10 @@ impl EdgeControl {
         Ok(())
     }
 
-    /// The ServiceImports that the routes lead or mirror to.
+    /// The ServiceImports that the routes name.
     pub(crate) fn routed_imports(&self) -> BTreeSet<ServiceName> {
         let Some(table) = self.table.borrow().clone() else { return BTreeSet::new() };
-        let targets = table.rules.iter().flat_map(|rule| {
-            let backends = rule.backends.iter().map(|it| &it.target);
-            backends.chain(rule.mirrors.iter().map(|it| &it.target))
-        });
+        let targets = table.rules.iter().flat_map(|rule| rule.targets());
         let imports = targets.filter_map(|target| match target {
             BackendTarget::Import { service, .. } => Some(service.clone()),
             BackendTarget::Local { .. } | BackendTarget::Invalid { .. } => None,
@@ -138,7 +134,10 @@ impl EdgeControl {
                 let table = routes.router.table();
                 let before = into.routes.as_ref().map(|before| before.router.table());
                 // Each view is a copy of the whole document.
-                if before.is_none_or(|before| before.services != table.services) {
+                if before.is_none_or(|before| {
+                    before.services != table.services
+                        || before.client_certificate != table.client_certificate
+                }) {
                     into.snapshot_view = None;
                     into.local_view = None;
                 }

@@ -2,10 +2,12 @@
 //! Gateway's rule. Its result is a request to one service, which continues like any other.
 
 use std::net::IpAddr;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use rialto_routing::choose::{self, CallError, RouteFilters};
-use rialto_routing::edge::{self, Destination, EdgeAction, RequestDecision};
+use rialto_routing::edge::{
+    self, Destination, EdgeAction, EdgeConnection, RequestDecision, RouteLoss,
+};
 use rialto_routing::explain::LocalView;
 use rialto_routing::failure::refusal::Rejection;
 use rialto_types::edge::ListenerProtocol;
@@ -15,11 +17,15 @@ use rialto_types::resource::route::HeaderField;
 use super::{EdgeClient, EdgeView, forwarded, refusal_reason, revocation};
 use crate::access_log::EdgeRecord;
 use crate::call::permit::{Grant, Revocation};
-use crate::http::pipeline::{ClientInfo, Ended, Request, RequestAbort, RouteResponse, Stage, Step};
+use crate::http::pipeline::{
+    AUTHORIZER_FAILED, ClientInfo, Ended, Request, RequestAbort, RouteResponse, Stage, Step,
+};
 use crate::http::{CodecError, HttpVersion, LocalResponse, RequestHead, http_request};
 use crate::limits;
 use crate::observe::FlowInfo;
 use crate::shared::{Tables, WorkerState};
+
+const CLIENT_CERTIFICATE: &str = "x-forwarded-client-cert";
 
 impl Stage for EdgeClient {
     fn on_start(&self, _: &WorkerState, _: Option<&RequestHead>, flow: &mut FlowInfo) {
@@ -37,27 +43,27 @@ impl Stage for EdgeClient {
         let host = host_of(received).ok_or(CodecError::HostMissing)?;
         record(flow).host = Some(host.to_owned());
         view.admit_request(address).map_err(rate_limited)?;
-        if forwarded::earlier_hops(received) >= limits::EDGE_HOPS_MAX {
-            let text =
-                "the route's backend leads back to an edge; give it the server's own address";
-            return Err(RequestAbort::Local(LocalResponse::new(
-                Code::RouteWithoutBackend,
-                "loop",
-                text,
-            )));
-        }
-
+        check_hops(received)?;
+        let certificate = self.certificate(view).map_err(|_| {
+            let text = "the connection has no valid client certificate";
+            RequestAbort::Reset(Rejection::new(Code::AccessDenied, "client_certificate", text))
+        })?;
         // Rules match on what the service will get, never on what a client has forged.
         record(flow).request_id = Some(request.edit_head(|head| {
             forwarded::replace(head, address, scheme, host);
+            certificate.inspect(|it| head.add_header(CLIENT_CERTIFICATE, it.as_bytes()));
             forwarded::ensure_request_id(head)
         }));
         let head = request.head;
         let headers: Vec<_> = head.headers().end_to_end().collect();
         let http = http_request(head, &headers);
-        let decision = view.router.route_request(self.connection(), host, http, rand::random());
-        let RequestDecision { listener, rule, filters, rule_filters, timeout, action } =
-            decision.map_err(refused)?;
+        let connection = EdgeConnection { client: Some(address), ..self.connection() };
+        let decision =
+            view.router.route_request(connection, host, http, rand::random()).map_err(refused)?;
+        request.body_bytes_max = view.router.body_bytes_max(&decision);
+        let RequestDecision { listener, rule, filters, rule_filters, timeout, action, guards } =
+            decision;
+        request.authorization = guards.authorizer.as_deref().map(|authorizer| (authorizer, head));
         // The port's protocol may have changed since the client connected.
         if listener.protocol.is_tls() != self.is_tls {
             return Err(refused(CallError::new(Code::Misdirected, "open a new connection")));
@@ -88,15 +94,29 @@ impl Stage for EdgeClient {
         let (address, scheme) = client_of(EdgeView::of(request.tables), self, request.received);
         let mut head = request.received.clone();
         forwarded::replace(&mut head, address, scheme, host);
+        forwarded::ensure_request_id(&mut head);
+        let certificate = self.certificate(EdgeView::of(tables)).map_err(revocation)?;
+        certificate.inspect(|it| head.add_header(CLIENT_CERTIFICATE, it.as_bytes()));
         let headers: Vec<_> = head.headers().end_to_end().collect();
         let http = http_request(&head, &headers);
         let backend = Destination { service, port };
         let router = &EdgeView::of(tables).router;
+        let connection = EdgeConnection { client: Some(address), ..self.connection() };
+        if !router.has_passed_guards(connection, host, http, request.authorization.is_some()) {
+            return Err(revocation(RouteLoss::Withdrawn));
+        }
         let protocol = if self.is_tls { ListenerProtocol::Https } else { ListenerProtocol::Http };
-        router.recheck_request(self.connection(), protocol, host, http, backend).map_err(revocation)
+        router.recheck_request(connection, protocol, host, http, backend).map_err(revocation)
     }
 
-    fn on_end(&self, _: &Request<'_>, ended: &mut Ended<'_>) {
+    fn on_end(&self, request: &Request<'_>, ended: &mut Ended<'_>) {
+        if let Err(RequestAbort::Local(LocalResponse { reason: AUTHORIZER_FAILED, text, .. })) =
+            ended.outcome
+            && let Some((service, _)) =
+                request.authorization.and_then(|(it, _)| it.target.in_view())
+        {
+            self.state.authorizer_failures.lock().insert(service, (Instant::now(), text.clone()));
+        }
         if let Err(RequestAbort::Local(response)) = ended.outcome
             && let code = edge::http_error_code(response.code)
             && code != response.code
@@ -107,6 +127,19 @@ impl Stage for EdgeClient {
             *response = LocalResponse { headers, ..error_response(error) };
         }
     }
+}
+
+fn check_hops(received: &RequestHead) -> Step {
+    if forwarded::earlier_hops(received) >= limits::EDGE_HOPS_MAX {
+        let text = "the route's backend leads back to an edge; give it the server's own address";
+        return Err(RequestAbort::Local(LocalResponse::new(
+            Code::RouteWithoutBackend,
+            "loop",
+            text,
+        )));
+    }
+
+    Ok(())
 }
 
 fn record(flow: &mut FlowInfo) -> &mut EdgeRecord {
@@ -138,7 +171,7 @@ fn health_response(view: &EdgeView, tables: &Tables, shared: &WorkerState) -> Ro
     let is_out = view.state.is_stopping()
         || edge::health_failure(view.router.table(), &tables.snapshot, local, now).is_some();
     let headers = vec![HeaderField { name: "cache-control".into(), value: "no-store".into() }];
-    RouteResponse { status: if is_out { 503 } else { 200 }, headers }
+    RouteResponse::new(if is_out { 503 } else { 200 }, headers)
 }
 
 /// The backend, or the response with which the rule ends the request.
@@ -153,9 +186,7 @@ fn destination<'a>(
             let headers = filters.local_reply_headers(request);
             RequestAbort::Route(RouteResponse::redirect(status, location, headers))
         }
-        EdgeAction::Preflight(headers) => {
-            RequestAbort::Route(RouteResponse { status: 204, headers })
-        }
+        EdgeAction::Preflight(headers) => RequestAbort::Route(RouteResponse::new(204, headers)),
         EdgeAction::Fail(error) => RequestAbort::Local(LocalResponse {
             headers: filters.local_reply_headers(request),
             ..error_response(error)

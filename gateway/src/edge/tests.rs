@@ -5,7 +5,7 @@ use std::net::Ipv4Addr;
 use std::path::Path;
 
 use rialto_gateway_io::memory::MemoryBudget;
-use rialto_gateway_io::socket::tls::ClientTls;
+use rialto_gateway_io::socket::tls::SocketTls;
 use rialto_gateway_io::testing::{until, until_async};
 use rialto_routing::edge::{local_view, snapshot_view};
 use rialto_types::edge::{
@@ -348,7 +348,7 @@ async fn a_local_backend_without_endpoints_is_reported_before_any_call() {
 
 #[test]
 fn an_edge_is_not_ready_while_no_listener_can_serve() {
-    let state = EdgeState::new(&config(&[]), &name("east")).expect("starts");
+    let state = EdgeState::new(&config(&[]), &name("east"));
     let dir = tempfile::tempdir().expect("a directory");
     let missing = CertificateFiles { chain: dir.path().join("crt"), key: dir.path().join("key") };
     let mut table = edge_table(ListenerProtocol::Https, import());
@@ -385,13 +385,14 @@ async fn records_that_wait_for_a_slow_client_are_charged_to_the_memory_budget() 
     local(async {
         let dir = tempfile::tempdir().expect("a directory");
         let (edge, certificate, _world, _origin) = terminating_edge(dir.path()).await;
-        let config = edge.state.certificates.server_config(&edge.table.listeners[0]);
+        let config = EdgeView::of(&edge.gateway.worker.shared.tables.current())
+            .server_config(&edge.table.listeners[0]);
         let socket = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.expect("binds");
         let client = TcpStream::connect(socket.local_addr().expect("bound")).await;
         let (server, _) = socket.accept().await.expect("accepts");
         let budget = MemoryBudget::default();
         let (tls, client) = tokio::join!(
-            ClientTls::accept(config.expect("a certificate"), &server, &budget),
+            SocketTls::accept(config.expect("a certificate"), &server, &budget),
             certificate.connect(client.expect("connects"), HOST),
         );
         let (tls, mut client) = (tls.expect("accepted"), client.expect("connected"));
@@ -490,6 +491,7 @@ pub(crate) fn import() -> BackendTarget {
 /// A listener on [`PORT`] for all hosts, with rule 0.
 fn listener(protocol: ListenerProtocol) -> EdgeListener {
     EdgeListener {
+        client_validation: None,
         name: "main".into(),
         port: PORT,
         protocol,
@@ -505,10 +507,16 @@ pub(crate) fn edge_table(protocol: ListenerProtocol, target: BackendTarget) -> E
     let rule = RouteRule { source, http: protocol.is_http(), ..RouteRule::default() };
     let backends = vec![EdgeBackend { target, weight: 1, filters: Vec::new() }];
     EdgeTable {
+        client_certificate: None,
         gateway: ObjectName { namespace: "books".parse().expect("valid"), name: "public".into() },
         settings: EdgeSettings::default(),
         listeners: vec![listener(protocol)],
-        rules: vec![Arc::new(EdgeRule { rule, backends, mirrors: Vec::new() })],
+        rules: vec![Arc::new(EdgeRule {
+            guards: Default::default(),
+            rule,
+            backends,
+            mirrors: Vec::new(),
+        })],
         services: BTreeMap::new(),
     }
 }
@@ -532,7 +540,7 @@ impl Edge {
 
     async fn start_on(world: &World, table: EdgeTable, addresses: &[IpAddr]) -> Self {
         let config = config(addresses);
-        let state = Arc::new(EdgeState::new(&config, &name("east")).expect("starts"));
+        let state = Arc::new(EdgeState::new(&config, &name("east")));
         let gateway = world.start_gateway(
             "east",
             LocalComponent::edge(config.gateway, instance()),

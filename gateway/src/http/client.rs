@@ -141,7 +141,7 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
                 (after(is_sent), reply.status.into())
             }
             Err(RequestAbort::Route(reply)) => {
-                (after(self.write(reply.encode(connection)).await), reply.status.into())
+                (after(self.write(reply.encode(connection, head)).await), reply.status.into())
             }
             Err(RequestAbort::Reset(rejection)) => {
                 flow.record_failure(rejection.code, rejection.reason);

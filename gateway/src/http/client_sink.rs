@@ -11,7 +11,7 @@ use std::time::Duration;
 use bytes::Buf;
 use futures::FutureExt;
 use rialto_gateway_http::chunks::Chunks;
-use rialto_gateway_io::socket::tls::ClientTls;
+use rialto_gateway_io::socket::tls::SocketTls;
 use rialto_gateway_io::socket::{set_incomplete, try_send_with_fin};
 use tokio::io::{AsyncWriteExt, Interest};
 use tokio::net::TcpStream;
@@ -27,7 +27,7 @@ const READ_CLOSED: Interest = Interest::PRIORITY;
 #[derive(Debug)]
 pub(super) struct ClientSink<'a> {
     half: WriteHalf<'a>,
-    tls: Option<&'a ClientTls>,
+    tls: Option<&'a SocketTls>,
     position: WritePosition,
     fin: Fin,
     is_last_write: bool,
@@ -65,7 +65,7 @@ impl<'a> ClientSink<'a> {
     }
 
     /// Sets the TLS state with which to encrypt what is written.
-    pub(super) fn with_tls(self, tls: Option<&'a ClientTls>) -> Self {
+    pub(super) fn with_tls(self, tls: Option<&'a SocketTls>) -> Self {
         Self { tls, ..self }
     }
 

@@ -16,6 +16,7 @@ use super::exchange::{ExchangeError, ExchangeOptions, ProxyRequest, Response};
 use super::transport::{ChunkSink, ChunkSource};
 use super::upstream::{self, UpstreamConnection};
 use super::{HttpContext, policy};
+use crate::call::dial::TlsDialer;
 use crate::call::{self, EndpointAttempt};
 use crate::limits;
 use crate::observe::Observer;
@@ -48,8 +49,9 @@ impl<'a> EndpointCall<'a> {
     pub(super) async fn connect(&self, time_max: Duration) -> Option<UpstreamConnection> {
         let address = self.attempt.address;
         let key = self.http.upstreams.key(address, &self.attempt.flow.caller);
+        let tls = TlsDialer::of(&self.http.shared, self.attempt, true);
         let connected =
-            self.http.upstreams.connect(key, self.upstream.protocol, self.head, time_max);
+            self.http.upstreams.connect(key, tls, self.upstream.protocol, self.head, time_max);
         let connected = connected.await.inspect_err(|error| {
             tracing::debug!(endpoint = %address, error = %Chain(error), "endpoint not connected");
             self.report_health(Outcome::Failed(Cause::ConnectFailure));

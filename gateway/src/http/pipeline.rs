@@ -7,7 +7,8 @@
 //! ```
 //!
 //! `first` is the stage that selected the service, if the client did not dial it: a frontend's rule
-//! or a fallback. A fallback runs the pipeline a second time, inside the first.
+//! or a fallback. A fallback runs the pipeline a second time, inside the first. If `first` names
+//! an authorizer, the later stages wait for its decision.
 
 use std::borrow::Cow;
 use std::cell::OnceCell;
@@ -22,6 +23,7 @@ use rialto_gateway_http::head::RequestHead;
 use rialto_routing::admission::RateLimitCharge;
 use rialto_routing::choose::{self, HttpRequest, RouteFilters};
 use rialto_routing::failure::retry::{Retries, RetryKind};
+use rialto_types::edge::Authorizer;
 use rialto_types::id::{EndpointName, ServiceName};
 use rialto_types::resource::route::{HeaderModifier, HttpRetry, Scheme};
 use rialto_types::snapshot::MirrorEntry;
@@ -39,15 +41,19 @@ use crate::observe::FlowInfo;
 use crate::shared::{Tables, WorkerState};
 
 mod attempt;
+mod authorization;
 mod fallback;
 mod mirror;
 mod route;
+mod side_request;
 
 use attempt::OutboundRequest;
 pub(crate) use attempt::RequestAbort;
 pub(super) use attempt::RequestIo;
+pub(crate) use authorization::AUTHORIZER_FAILED;
 pub(crate) use route::RouteResponse;
 pub(super) use route::default_host;
+use side_request::SidePurpose;
 
 /// The stages of a request, in their order.
 pub(super) fn stages<'a>(
@@ -120,8 +126,11 @@ pub(crate) struct Request<'a> {
     pub(crate) tables: &'a Rc<Tables>,
     pub(super) first: Option<&'a dyn Stage>,
     pub(crate) downstream: ClientInfo<'a>,
-    /// Whether this is a mirror's copy, which has no stages, upgrade or fallback.
-    is_copy: bool,
+    /// Set if the gateway makes the request itself. It then has no stages, upgrade or fallback.
+    side: Option<SidePurpose>,
+    /// Whom to ask after the first stage, and about which head.
+    pub(crate) authorization: Option<(&'a Authorizer, &'a RequestHead)>,
+    pub(crate) body_bytes_max: Option<u64>,
     pub(crate) received: &'a RequestHead,
     /// The head after all edits so far. Policies evaluate it, because the service gets it.
     pub(crate) head: &'a RequestHead,
@@ -161,7 +170,9 @@ impl<'a> Request<'a> {
             tables,
             first: None,
             downstream,
-            is_copy: false,
+            side: None,
+            authorization: None,
+            body_bytes_max: None,
             received: head,
             head,
             next_version: versions,
@@ -224,7 +235,13 @@ impl<'a> Request<'a> {
     ) -> Outcome {
         let Self { http, first, .. } = *self;
         let checked = http.shared.tables.snapshots.count();
-        if let Err(abort) = stages(first).try_for_each(|stage| stage.on_request(self, flow)) {
+        let mut step = first.map_or(Ok(()), |stage| stage.on_request(self, flow));
+        if step.is_ok() && (self.authorization.is_some() || self.body_bytes_max.is_some()) {
+            step = Box::pin(self.pass_guards(flow, io)).await;
+        }
+        if let Err(abort) =
+            step.and_then(|()| stages(None).try_for_each(|it| it.on_request(self, flow)))
+        {
             return self.end(Err(abort), flow, None);
         }
         let request = &*self;
@@ -259,7 +276,7 @@ impl<'a> Request<'a> {
             route.and_then(|it| it.session(&request, identity::now(), draw).map(Box::new));
         let mut options = RequestOptions::new(head, http.limits.get());
         options.keep_alive &= !http.shared.flows.is_draining();
-        options.may_upgrade &= !self.is_copy;
+        options.may_upgrade &= self.side.is_none();
         options.flows = Some(&http.shared.flows);
         options.changes = self.response_headers.as_deref();
         let query = TargetQuery {
@@ -294,7 +311,7 @@ impl<'a> Request<'a> {
         let rate_charge = outbound.rate_charge;
         let mut outcome = sent.unwrap_or_else(|abort| Err(RequestAbort::from_abort(abort, flow)));
         if downstream.endpoint.is_none()
-            && !self.is_copy
+            && self.side.is_none()
             && let Err(RequestAbort::Local(error)) = outcome
         {
             outcome = Box::pin(sending.fall_back(error, view, rate_charge, flow)).await;
@@ -305,14 +322,18 @@ impl<'a> Request<'a> {
 
     /// Also credits the request to its service's retry budget.
     fn retry_kind(&self) -> RetryKind<'a> {
-        if self.is_copy {
+        if self.side == Some(SidePurpose::Mirror) {
             return RetryKind::Mirror;
         }
         let budget =
             self.http.retry_budget.for_service(self.tables.view(), self.downstream.service);
         budget.deposit();
         let route = self.retry.or_else(|| self.route?.retry());
-        RetryKind::Request { is_idempotent: self.head.is_idempotent(), route, budget }
+        RetryKind::Request {
+            is_idempotent: self.head.is_idempotent() || self.side.is_some(),
+            route,
+            budget,
+        }
     }
 
     /// `None` if the attempt sends the request's own head.

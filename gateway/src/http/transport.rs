@@ -10,7 +10,7 @@ use futures::FutureExt;
 use rialto_gateway_http::chunks::{Chunks, INLINE_CHUNKS};
 use rialto_gateway_http::head::ResponseHead;
 use rialto_gateway_io::scratch::ScratchBuffer;
-use rialto_gateway_io::socket::tls::{ClientTls, PlainReader};
+use rialto_gateway_io::socket::tls::{PlainReader, SocketTls};
 use rialto_gateway_io::socket::{TcpStats, poll_send};
 use rialto_gateway_tunnel::header::{self, HeaderReadError, OpenResponse, StreamRefusal};
 use rialto_gateway_tunnel::{CHUNKS_PER_READ, RecvStream, SendStream, StreamError};
@@ -156,7 +156,7 @@ impl<'a> TcpSource<'a> {
     }
 
     /// Sets the TLS state with which to decrypt what is read.
-    pub(crate) fn with_tls(mut self, tls: Option<&'a ClientTls>) -> Self {
+    pub(crate) fn with_tls(mut self, tls: Option<&'a SocketTls>) -> Self {
         self.reader.tls = tls;
         self
     }

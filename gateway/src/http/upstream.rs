@@ -14,14 +14,12 @@ use rialto_gateway_http::head::RequestHead;
 use rialto_gateway_io::clock;
 use rialto_gateway_io::memory::MemoryBudget;
 use rialto_gateway_io::scratch::ScratchBuffer;
-use rialto_gateway_io::socket::configure;
 use rialto_routing::authorize::CallerInfo;
 use rialto_routing::detect::DownstreamProtocol;
 use rialto_types::resource::service::AppProtocol;
 use rustc_hash::FxHashMap;
 use socket2::SockRef;
-use tokio::net::TcpStream;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 use super::alarm::LazyAlarm;
 use super::exchange::{self, ExchangeError, ExchangeOptions, ProxyRequest, Response};
@@ -29,6 +27,7 @@ use super::http2::upstream as http2;
 use super::replay;
 use super::transport::{ChunkSink, ChunkSource, TcpSource};
 use super::upstream_key::{UpstreamKey, needs_own_connection};
+use crate::call::dial::{EndpointSocket, TlsDialer};
 use crate::config;
 use crate::limits::{self, ENDPOINT_ACK_TIME_MAX};
 
@@ -48,7 +47,7 @@ pub(crate) struct UpstreamPool {
 
 #[derive(Debug)]
 struct IdleConnection {
-    stream: TcpStream,
+    stream: EndpointSocket,
     since: Instant,
 }
 
@@ -57,12 +56,13 @@ struct IdleConnection {
 pub(crate) struct UpstreamConnection {
     transport: UpstreamTransport,
     key: UpstreamKey,
+    tls: Option<Box<TlsDialer>>,
     pub(crate) is_reused: bool,
 }
 
 #[derive(Debug)]
 enum UpstreamTransport {
-    Http1(TcpStream),
+    Http1(EndpointSocket),
     Http2(http2::StreamSlot),
 }
 
@@ -89,10 +89,14 @@ impl UpstreamPool {
     pub(crate) async fn connect(
         &self,
         mut key: UpstreamKey,
+        tls: Option<Box<TlsDialer>>,
         protocol: AppProtocol,
         request: &RequestHead,
         connect_time_max: Duration,
     ) -> io::Result<UpstreamConnection> {
+        if let Some(tls) = &tls {
+            key.caller ^= self.hasher.hash_one((tls.policy.id, &tls.certificate));
+        }
         let idle_max = if replay::is_replayable(request) {
             self.idle_max
         } else {
@@ -105,14 +109,15 @@ impl UpstreamPool {
             self.checkout(key, idle_max).map(UpstreamTransport::Http1)
         };
         match pooled {
-            Some(transport) => Ok(UpstreamConnection { transport, key, is_reused: true }),
-            None => Box::pin(self.join_or_connect(key, protocol, connect_time_max)).await,
+            Some(transport) => Ok(UpstreamConnection { transport, key, tls, is_reused: true }),
+            None => Box::pin(self.join_or_connect(key, tls, protocol, connect_time_max)).await,
         }
     }
 
     async fn join_or_connect(
         &self,
         key: UpstreamKey,
+        tls: Option<Box<TlsDialer>>,
         protocol: AppProtocol,
         connect_time_max: Duration,
     ) -> io::Result<UpstreamConnection> {
@@ -122,38 +127,33 @@ impl UpstreamPool {
             && let Some(slot) = self.http2.join_dial(key).await
         {
             let transport = UpstreamTransport::Http2(slot);
-            return Ok(UpstreamConnection { transport, key, is_reused: true });
+            return Ok(UpstreamConnection { transport, key, tls, is_reused: true });
         }
         // The dial that this request waited for may have succeeded for others only.
         let time_left = connect_time_max.saturating_sub(began.elapsed()).max(connect_time_max / 4);
-        self.connect_new(key, protocol, time_left).await
+        self.connect_new(key, tls, protocol, time_left).await
     }
 
     async fn connect_new(
         &self,
         key: UpstreamKey,
+        tls: Option<Box<TlsDialer>>,
         protocol: AppProtocol,
         connect_time_max: Duration,
     ) -> io::Result<UpstreamConnection> {
-        let connect = async {
-            let Ok(stream) = timeout(connect_time_max, TcpStream::connect(key.endpoint)).await
-            else {
-                let text = "the endpoint did not accept a connection within `http.connectTimeMax`";
-                return Err(io::Error::new(io::ErrorKind::TimedOut, text));
-            };
-            stream.inspect(configure)
-        };
+        let connect =
+            EndpointSocket::dial(key.endpoint, tls.as_deref(), protocol, connect_time_max);
         let transport = if protocol == AppProtocol::Http2 {
             UpstreamTransport::Http2(self.http2.dial(key, connect).await?)
         } else {
             let stream = connect.await?;
-            SockRef::from(&stream).set_tcp_user_timeout(Some(ENDPOINT_ACK_TIME_MAX))?;
+            SockRef::from(&stream.stream).set_tcp_user_timeout(Some(ENDPOINT_ACK_TIME_MAX))?;
             UpstreamTransport::Http1(stream)
         };
-        Ok(UpstreamConnection { transport, key, is_reused: false })
+        Ok(UpstreamConnection { transport, key, tls, is_reused: false })
     }
 
-    fn checkout(&self, key: UpstreamKey, idle_max: Duration) -> Option<TcpStream> {
+    fn checkout(&self, key: UpstreamKey, idle_max: Duration) -> Option<EndpointSocket> {
         let mut idle = self.idle.borrow_mut();
         let connections = idle.get_mut(&key)?;
         let now = clock::for_timer(clock::coarse());
@@ -162,14 +162,14 @@ impl UpstreamPool {
         while connections.last().is_some_and(|idle| now - idle.since < idle_max) {
             let IdleConnection { stream, .. } = connections.pop()?;
             self.count.set(self.count.get() - 1);
-            if is_quiet(&stream) {
+            if stream.is_quiet() {
                 return Some(stream);
             }
         }
         None
     }
 
-    fn checkin(&self, key: UpstreamKey, stream: TcpStream) {
+    fn checkin(&self, key: UpstreamKey, stream: EndpointSocket) {
         if self.count.get() >= limits::HTTP_UPSTREAM_IDLE_MAX {
             return;
         }
@@ -191,12 +191,6 @@ impl UpstreamPool {
         });
         self.count.set(count);
     }
-}
-
-/// Whether nothing has arrived: neither EOF nor unsolicited bytes.
-fn is_quiet(stream: &TcpStream) -> bool {
-    let mut byte = [0];
-    matches!(stream.try_read(&mut byte), Err(error) if error.kind() == io::ErrorKind::WouldBlock)
 }
 
 /// Classifies how the client sent the request.
@@ -221,15 +215,17 @@ pub(crate) async fn serve<C: ChunkSource>(
     scratch: &ScratchBuffer,
 ) -> Result<Response, ExchangeError> {
     loop {
-        let UpstreamConnection { transport, key, is_reused } = connection;
+        let UpstreamConnection { transport, key, tls, is_reused } = connection;
         let (protocol, failure) = match transport {
             UpstreamTransport::Http1(mut stream) => {
                 let result = {
-                    let (reader, writer) = stream.split();
+                    let ((reader, writer), tls) = (stream.stream.split(), stream.tls.as_deref());
                     let may_be_stale = is_reused && replay::is_replayable(head);
                     let upstream = (
-                        &mut TcpSource::new(reader, scratch).with_stale_check(may_be_stale),
-                        &mut EndpointSink::new(writer, ENDPOINT_ACK_TIME_MAX),
+                        &mut TcpSource::new(reader, scratch)
+                            .with_tls(tls)
+                            .with_stale_check(may_be_stale),
+                        &mut EndpointSink::new(writer, tls, ENDPOINT_ACK_TIME_MAX),
                     );
                     exchange::run(Some(head), request, upstream, client, options, alarm).await
                 };
@@ -264,7 +260,7 @@ pub(crate) async fn serve<C: ChunkSource>(
             return Err(failure);
         }
         connection =
-            Box::pin(pool.connect_new(key, protocol, options.request.limits.connect_timeout))
+            Box::pin(pool.connect_new(key, tls, protocol, options.request.limits.connect_timeout))
                 .await
                 .map_err(|_| failure)?;
     }

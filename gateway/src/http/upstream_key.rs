@@ -10,7 +10,7 @@ use crate::limits;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) struct UpstreamKey {
     pub(super) endpoint: SocketAddr,
-    /// A keyed hash of the caller.
+    /// A keyed hash of the caller, and of the TLS settings.
     pub(super) caller: u64,
     /// Whether an HTTP/2 connection carries one request at a time.
     pub(super) is_exclusive: bool,

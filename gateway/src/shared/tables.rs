@@ -49,6 +49,7 @@ impl Tables {
     /// Tables with no services and no known callers.
     pub(crate) fn empty(cluster: ClusterName) -> Self {
         let local = LocalTable {
+            tls: Default::default(),
             cluster,
             epoch: 0,
             revision: 0,

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use bytes::{Buf, Bytes};
 use rialto_gateway_io::scratch::ScratchBuffer;
-use rialto_gateway_io::socket::tls::ClientTls;
+use rialto_gateway_io::socket::tls::SocketTls;
 use rialto_gateway_io::socket::{ResetGuard, poll_send};
 use rialto_gateway_tunnel::{CHUNKS_PER_READ, RecvStream, ResetCode, SendStream, StreamError};
 use tokio::net::TcpStream;
@@ -146,7 +146,7 @@ impl TcpRelayError {
 
 pub(crate) async fn relay_tunnel(
     scratch: &ScratchBuffer,
-    (socket, tls, owner): (&mut TcpStream, Option<&ClientTls>, WrapError),
+    (socket, tls, owner): (&mut TcpStream, Option<&SocketTls>, WrapError),
     send: &mut SendStream,
     recv: &mut RecvStream,
     meter: &RelayMeter<'_>,
@@ -190,15 +190,15 @@ pub(crate) async fn relay_tunnel(
 
 pub(crate) async fn relay_sockets(
     scratch: &ScratchBuffer,
-    (client, tls): (&mut TcpStream, Option<&ClientTls>),
-    endpoint: &mut TcpStream,
+    (client, tls): (&mut TcpStream, Option<&SocketTls>),
+    (endpoint, endpoint_tls): (&mut TcpStream, Option<&SocketTls>),
     meter: &RelayMeter<'_>,
 ) -> Result<(), TcpRelayError> {
     let (mut client, mut endpoint) = (ResetGuard::armed(client), ResetGuard::armed(endpoint));
     let (client_read, client_write) = client.stream.split();
     let (endpoint_read, endpoint_write) = endpoint.stream.split();
     let client_end = &RelaySocket::new(TcpRelayError::Client, tls, Duration::ZERO);
-    let endpoint_end = &RelaySocket::new(TcpRelayError::Endpoint, None, Duration::ZERO);
+    let endpoint_end = &RelaySocket::new(TcpRelayError::Endpoint, endpoint_tls, Duration::ZERO);
     let both = async {
         tokio::try_join!(
             copy_socket(

@@ -12,6 +12,7 @@ use rialto_routing::detect;
 use rialto_types::id::ServiceName;
 use tokio::net::TcpStream;
 
+use crate::call::dial::EndpointSocket;
 use crate::limits;
 use crate::shared::WorkerState;
 
@@ -26,7 +27,7 @@ pub(crate) struct Detection {
 
 /// Where the server's bytes come from.
 pub(super) enum ServerStream<'a> {
-    Endpoint(&'a TcpStream),
+    Endpoint(&'a EndpointSocket),
     Peer(&'a mut RecvStream),
 }
 
@@ -97,9 +98,12 @@ impl ServerStream<'_> {
             (!first.is_empty()).then(|| is_settings || first.starts_with(b"HTTP/"))
         };
         match self {
+            Self::Endpoint(EndpointSocket { stream, tls: Some(tls), .. }) => {
+                classify(&tls.peek(stream).await.ok()?)
+            }
             Self::Endpoint(endpoint) => {
                 let mut first = [0; 16];
-                let count = endpoint.peek(&mut first).await.ok()?;
+                let count = endpoint.stream.peek(&mut first).await.ok()?;
                 classify(&first[..count])
             }
             Self::Peer(recv) => {

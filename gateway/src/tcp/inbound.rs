@@ -3,10 +3,10 @@
 use rialto_gateway_io::socket::reset_on_drop;
 use rialto_gateway_tunnel::header::OpenResponse;
 use rialto_gateway_tunnel::{RecvStream, ResetCode, SendStream, StreamError};
-use tokio::net::TcpStream;
 
 use super::copy::{self, RelayBytes, RelayMeter, TcpRelayError};
 use super::{RelayResult, connect};
+use crate::call::dial::EndpointSocket;
 use crate::call::inbound::Inbound;
 use crate::call::peer::{self, AdmittedStream};
 use crate::call::{AttemptError, CallProtocol, EndpointAttempt};
@@ -35,7 +35,7 @@ pub(crate) async fn serve(
             match &stream.endpoint {
                 Some(endpoint) => {
                     flow.record_failure(rejection.code, rejection.reason);
-                    reset_on_drop(endpoint);
+                    reset_on_drop(&endpoint.stream);
                     stream.send.reset(ResetCode::Revoked);
                     stream.recv.stop(ResetCode::Revoked);
                 }
@@ -55,7 +55,7 @@ struct InboundTcp<'a> {
     send: SendStream,
     recv: RecvStream,
     /// Set once the endpoint has accepted the connection.
-    endpoint: Option<TcpStream>,
+    endpoint: Option<EndpointSocket>,
     bytes: &'a RelayBytes,
 }
 
@@ -77,7 +77,8 @@ impl CallProtocol for InboundTcp<'_> {
             idle_max: attempt.permit.idle_timeout(),
             throttle: Some(Throttle { shared, call: attempt.flow.as_call() }),
         };
-        let endpoint = (endpoint, None, TcpRelayError::Endpoint as _);
+        let endpoint =
+            (&mut endpoint.stream, endpoint.tls.as_deref(), TcpRelayError::Endpoint as _);
         let relayed = copy::relay_tunnel(&shared.scratch, endpoint, send, recv, &meter);
         Ok(relayed.await.map_err(|failure| match failure {
             TcpRelayError::Tunnel(

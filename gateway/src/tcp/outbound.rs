@@ -1,7 +1,7 @@
 //! Serves a TCP connection at the source gateway.
 
 use rialto_gateway_io::socket::reset_on_drop;
-use rialto_gateway_io::socket::tls::ClientTls;
+use rialto_gateway_io::socket::tls::SocketTls;
 use rialto_gateway_tunnel::TunnelConnection;
 use rialto_gateway_tunnel::header::StreamMode;
 use rialto_gateway_tunnel::pool::OpenedStream;
@@ -14,6 +14,7 @@ use super::copy::{self, Direction, RelayBytes, RelayMeter, TcpRelayError};
 use super::detection::{Detection, ServerStream};
 use super::server_name::TlsPreread;
 use super::{RelayResult, connect, early_data};
+use crate::call::dial::EndpointSocket;
 use crate::call::outbound::{PeerAttempt, PeerProtocol, run_flow};
 use crate::call::permit::Grant;
 use crate::call::select::TargetQuery;
@@ -65,7 +66,7 @@ pub(crate) async fn serve(
         Err(abort) => {
             let rejection = abort.into_rejection();
             flow.record_failure(rejection.code, rejection.reason);
-            client.endpoint.iter().for_each(reset_on_drop);
+            client.endpoint.iter().for_each(|it| reset_on_drop(&it.stream));
             // A policy that refuses a connection may allow the requests on it.
             let is_policy = matches!(
                 rejection.code,
@@ -89,11 +90,11 @@ struct OutboundTcp<'a> {
     shared: &'a WorkerState,
     stream: TcpStream,
     /// Set if an edge terminates the client's TLS.
-    tls: Option<&'a ClientTls>,
+    tls: Option<&'a SocketTls>,
     hello: &'a TlsPreread,
     detection: Option<&'a Detection>,
     /// Set once a local endpoint has accepted the connection.
-    endpoint: Option<TcpStream>,
+    endpoint: Option<EndpointSocket>,
     bytes: &'a RelayBytes,
 }
 
@@ -138,6 +139,7 @@ impl CallProtocol for OutboundTcp<'_> {
             return Ok(Some(Err(TcpRelayError::Endpoint(error))));
         }
         let client = (&mut self.stream, self.tls);
+        let endpoint = (&mut endpoint.stream, endpoint.tls.as_deref());
         Ok(Some(copy::relay_sockets(&shared.scratch, client, endpoint, &meter).await))
     }
 

@@ -5,6 +5,7 @@ use std::io;
 
 use bytes::{Buf, Bytes};
 use rialto_gateway_io::socket::peek_until;
+use rialto_gateway_io::socket::tls::PlainReader;
 use rialto_gateway_tunnel::{RecvStream, SendStream};
 use rialto_transport::early_data::POSTGRES_SSL_REQUEST;
 use rustls::pki_types::DnsName;
@@ -13,6 +14,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
+use crate::call::dial::EndpointSocket;
 use crate::limits;
 
 /// The reply of a PostgreSQL server that agrees to an SSLRequest.
@@ -42,12 +44,16 @@ impl TlsPreread {
     }
 
     /// Replays the client's SSLRequest to the endpoint, if there was one.
-    pub(super) async fn replay_ssl_request(&self, endpoint: &mut TcpStream) -> io::Result<()> {
+    pub(super) async fn replay_ssl_request(&self, endpoint: &mut EndpointSocket) -> io::Result<()> {
         if !self.is_postgres {
             return Ok(());
         }
-        endpoint.write_all(&POSTGRES_SSL_REQUEST).await?;
-        check_postgres_reply(endpoint.read_u8().await?)
+        let (socket, tls) = (&mut endpoint.stream, endpoint.tls.as_deref());
+        match tls {
+            Some(tls) => tls.send_all(socket, &mut &POSTGRES_SSL_REQUEST[..]).await?,
+            None => socket.write_all(&POSTGRES_SSL_REQUEST).await?,
+        }
+        check_postgres_reply(PlainReader { socket, tls }.read_u8().await?)
     }
 
     /// Like [`Self::replay_ssl_request`], through a peer gateway.

@@ -140,6 +140,7 @@ impl Worker {
             findings.extend(missing_load_finding(unreported));
             findings.extend(self.shared.pool.endpoint().paths.findings(&self.gateway));
             findings.extend(self.shared.tokens.keys.findings());
+            findings.extend(self.shared.metrics.endpoint_tls.findings(&tables.local.tls));
             findings.extend(self.shared.metrics.memory.finding());
             findings.extend(self.shared.metrics.shared_addresses.borrow().clone());
             self.shared.metrics.set_findings(findings);

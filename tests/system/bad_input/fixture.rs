@@ -146,6 +146,7 @@ impl ClusterFixture {
         DiskCache::new(data, "snapshot").store(&delta.encode_to_vec()).expect("kept");
         let services = self.services.iter().map(|home| (home.name(), [home.endpoint()].into()));
         let table = LocalTable {
+            tls: Default::default(),
             cluster: east(),
             epoch: 1,
             revision: 1,

@@ -47,15 +47,15 @@ async fn server() -> SocketAddr {
 async fn only_serving_is_healthy_and_other_results_have_a_reason() {
     let address = server().await;
     let usage = EndpointUsage { cpu_percent: Some(50), memory_percent: None };
-    assert_eq!(check(address, "").await, Ok(usage));
-    assert_eq!(check(address, "shop.Cart").await, Ok(usage));
+    assert_eq!(check(address, "", None).await, Ok(usage));
+    assert_eq!(check(address, "shop.Cart", None).await, Ok(usage));
     let failures = [
         ("shop.Pay", "returned NOT_SERVING"),
         ("shop.Typo", "does not know the service `shop.Typo`"),
         ("old", "is not implemented"),
     ];
     for (service, expected) in failures {
-        let why = check(address, service).await.expect_err(service).to_string();
+        let why = check(address, service, None).await.expect_err(service).to_string();
         assert!(why.contains(expected), "{why}");
     }
 }
@@ -65,6 +65,6 @@ async fn a_server_that_closes_without_speaking_http2_is_not_healthy() {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a listener");
     let address = listener.local_addr().expect("an address");
     tokio::spawn(async move { while listener.accept().await.is_ok() {} });
-    let why = check(address, "").await.expect_err("it is no gRPC server").to_string();
+    let why = check(address, "", None).await.expect_err("it is no gRPC server").to_string();
     assert!(why.contains(&address.to_string()), "{why}");
 }

@@ -3,10 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use rialto_types::edge::{EdgeRoute, Gateway, ObjectMeta, ObjectName, ReferenceGrant, RouteKind};
+use rialto_types::edge::{
+    BackendTlsPolicy, EdgeRoute, Gateway, ObjectMeta, ObjectName, ReferenceGrant, RouteKind,
+};
 use rialto_types::id::{self, Namespace, Timestamp};
 use rialto_types::resource::validate::FieldError;
 use rialto_types::text;
+use rialto_wire::identity::foreign::clean_bundle;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -21,6 +24,7 @@ pub(super) enum FileObject {
     Gateway(Arc<Gateway>),
     Route(Arc<EdgeRoute>),
     Grant(ReferenceGrant),
+    TlsPolicy(Arc<BackendTlsPolicy>),
     /// With its labels, for listeners that select namespaces.
     Namespace(Namespace, BTreeMap<String, String>),
     /// With its data, for a Gateway's `parametersRef`.
@@ -43,11 +47,13 @@ pub(super) enum Error {
 pub(super) enum ObjectError {
     #[error(
         "`kind`: expected Gateway, HTTPRoute, GRPCRoute, TLSRoute, TCPRoute, UDPRoute, \
-         ReferenceGrant, Namespace or ConfigMap"
+         ReferenceGrant, BackendTLSPolicy, Namespace or ConfigMap"
     )]
     Kind,
     #[error("{}", UNUSABLE_NAME)]
     GatewayName,
+    #[error("`data`: `ca.crt` is not at most 64 KiB of certificates in PEM")]
+    Bundle,
     #[error(transparent)]
     NamespaceName(#[from] id::Error),
     #[error(transparent)]
@@ -111,6 +117,9 @@ pub(super) fn parse(text: &str) -> Result<FileObjects, Error> {
         let object = match kind.as_str() {
             // The same directory may be applied to a Kubernetes cluster.
             "GatewayClass" => continue,
+            "ConfigMap" if data.get("ca.crt").is_some_and(|it| clean_bundle(it).is_none()) => {
+                Err(ObjectError::Bundle)
+            }
             "ConfigMap" => Ok(FileObject::ConfigMap(meta.name, data)),
             "Namespace" => match meta.name.name.parse::<Namespace>() {
                 Ok(name) => Ok(FileObject::Namespace(name, labels)),
@@ -130,6 +139,11 @@ fn parse_spec(kind: &str, meta: ObjectMeta, spec: &Value) -> Result<FileObject, 
     if kind == "ReferenceGrant" {
         let grant = ReferenceGrant::parse(meta.name.namespace, spec);
         return Ok(FileObject::Grant(grant?));
+    }
+    if kind == "BackendTLSPolicy" {
+        let policy = BackendTlsPolicy::parse(meta, spec)?;
+        policy.validation.as_ref().map_err(Clone::clone)?;
+        return Ok(FileObject::TlsPolicy(Arc::new(policy)));
     }
     if kind == "Gateway" {
         gateway_name(&meta.name).ok_or(ObjectError::GatewayName)?;

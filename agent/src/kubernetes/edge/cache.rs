@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rialto_types::edge::ObjectName;
+use rialto_types::edge::{ObjectMeta, ObjectName};
 use rialto_types::id::{GatewayName, Namespace};
 use serde::Deserialize;
 use serde_json::Value;
@@ -16,6 +16,7 @@ pub(super) enum EdgeKind {
     GatewayClass,
     Gateway,
     ReferenceGrant,
+    BackendTlsPolicy,
     Namespace,
     ConfigMap,
     Secret,
@@ -43,6 +44,7 @@ impl EdgeKind {
             Self::GatewayClass => ("GatewayClass", GATEWAY_API, "gatewayclasses"),
             Self::Gateway => ("Gateway", GATEWAY_API, "gateways"),
             Self::ReferenceGrant => ("ReferenceGrant", GATEWAY_API, "referencegrants"),
+            Self::BackendTlsPolicy => ("BackendTLSPolicy", GATEWAY_API, "backendtlspolicies"),
             Self::Namespace => ("Namespace", "/api/v1", "namespaces"),
             Self::ConfigMap => ("ConfigMap", "/api/v1", "configmaps"),
             Self::Secret => ("Secret", "/api/v1", "secrets"),
@@ -87,10 +89,14 @@ impl Source {
         if self.kind == EdgeKind::ReferenceGrant {
             paths.push(format!("{GATEWAY_API}beta1/referencegrants"));
         }
+        if self.kind == EdgeKind::BackendTlsPolicy {
+            paths.push(format!("{GATEWAY_API}alpha3/backendtlspolicies"));
+        }
         let filter = match self.kind {
             EdgeKind::GatewayClass
             | EdgeKind::Gateway
             | EdgeKind::ReferenceGrant
+            | EdgeKind::BackendTlsPolicy
             | EdgeKind::Namespace => "",
             EdgeKind::ConfigMap => "labelSelector=rialto.dev/edge-parameters&",
             EdgeKind::Secret => "fieldSelector=type%3Dkubernetes.io/tls&",
@@ -105,8 +111,11 @@ impl Source {
             filter,
             may_be_missing: true,
             // A deleted namespace takes the agent's Role with it, and earlier charts grant no
-            // access to budgets.
-            may_be_forbidden: matches!(self.kind, EdgeKind::Secret | EdgeKind::PodDisruptionBudget),
+            // access to the other two.
+            may_be_forbidden: matches!(
+                self.kind,
+                EdgeKind::Secret | EdgeKind::PodDisruptionBudget | EdgeKind::BackendTlsPolicy
+            ),
             identify: EdgeObject::identify,
         }
     }
@@ -147,6 +156,16 @@ impl EdgeObject {
     pub(super) fn name(&self) -> Option<ObjectName> {
         let namespace = self.metadata.namespace.parse().ok()?;
         Some(ObjectName { namespace, name: self.metadata.name.clone() })
+    }
+
+    pub(super) fn meta(&self) -> Option<ObjectMeta> {
+        let created_at = self.metadata.creation_timestamp.as_deref().and_then(|it| it.parse().ok());
+        let annotations = self.metadata.annotations.clone();
+        Some(ObjectMeta {
+            name: self.name()?,
+            created_at: created_at.unwrap_or_default(),
+            annotations,
+        })
     }
 
     /// The name of the Gateway for which the agent created this object.

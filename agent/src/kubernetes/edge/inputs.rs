@@ -6,7 +6,7 @@ use std::path::Path;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use rialto_routing::edge::{self, EdgeInputs, SecretError};
-use rialto_types::edge::{CertificateFiles, Gateway, ObjectMeta, ObjectName, ReferenceGrant};
+use rialto_types::edge::{CertificateFiles, Gateway, ObjectName, ReferenceGrant};
 use rialto_types::finding::{Finding, FindingLevel, FindingOwner};
 use rialto_types::text::plain_pem;
 use rialto_wire::identity::host_cert;
@@ -78,10 +78,7 @@ pub(super) fn unusable_names(cache: &EdgeCache) -> Vec<Finding> {
 }
 
 fn parse_gateway(object: &EdgeObject) -> Option<Gateway> {
-    let name = object.name().filter(|name| gateway_name(name).is_some())?;
-    let created_at = object.metadata.creation_timestamp.as_deref().and_then(|it| it.parse().ok());
-    let annotations = object.metadata.annotations.clone();
-    let meta = ObjectMeta { name, created_at: created_at.unwrap_or_default(), annotations };
+    let meta = object.meta().filter(|meta| gateway_name(&meta.name).is_some())?;
     Some(Gateway::parse(meta, &object.spec))
 }
 

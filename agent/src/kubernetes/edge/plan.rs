@@ -85,7 +85,12 @@ pub(super) fn build(
 }
 
 impl Plan {
-    fn add_status(&mut self, kind: EdgeKind, object: &EdgeObject, status: Option<Value>) {
+    pub(super) fn add_status(
+        &mut self,
+        kind: EdgeKind,
+        object: &EdgeObject,
+        status: Option<Value>,
+    ) {
         let Some(status) = status else { return };
         let metadata = &object.metadata;
         let patch = json!({
@@ -104,8 +109,12 @@ fn unusable_name() -> GatewayStatus {
 
 /// The Secrets whose files the table names.
 fn used_secrets(gateway: &Gateway, table: &EdgeTable, inputs: &EdgeInputs) -> Vec<ObjectName> {
-    let used: BTreeSet<&CertificateFiles> =
-        table.listeners.iter().flat_map(|it| &it.certificates).collect();
+    let used: BTreeSet<&CertificateFiles> = table
+        .listeners
+        .iter()
+        .flat_map(|it| &it.certificates)
+        .chain(&table.client_certificate)
+        .collect();
     let is_used = |secret: &ObjectName| {
         let files = inputs.secrets.get(secret).and_then(|files| files.as_ref().ok());
         files.is_some_and(|files| used.contains(files))

@@ -11,10 +11,15 @@ use crate::limits;
 
 /// Gateway API's names of the features that an edge implements, in the required ascending order.
 const FEATURES: &[&str] = &[
+    "BackendTLSPolicy",
+    "BackendTLSPolicySANValidation",
     "GRPCRoute",
     "GRPCRouteNamedRouteRule",
     "Gateway",
     "GatewayAddressEmpty",
+    "GatewayBackendClientCertificate",
+    "GatewayFrontendClientCertificateValidation",
+    "GatewayFrontendClientCertificateValidationInsecureFallback",
     "GatewayHTTPListenerIsolation",
     "GatewayHTTPSListenerDetectMisdirectedRequests",
     "GatewayInfrastructure",
@@ -152,7 +157,7 @@ fn addresses(service: &EdgeObject) -> Vec<Value> {
 }
 
 /// The conditions of `holder` with the agent's replaced. Those of other types stay where they are.
-fn conditions(
+pub(super) fn conditions(
     own: &[Condition],
     holder: Option<&Value>,
     generation: i64,
@@ -165,6 +170,7 @@ fn conditions(
             ConditionKind::ResolvedRefs,
             ConditionKind::Conflicted,
             ConditionKind::OverlappingTLSConfig,
+            ConditionKind::InsecureFrontendValidationMode,
         ];
         kinds.iter().any(|kind| condition["type"] == kind.as_str())
     }

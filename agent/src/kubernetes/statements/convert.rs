@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use rialto_types::edge::{EdgeRoute, ObjectMeta, ObjectName, RouteKind};
+use rialto_types::edge::{ANNOTATION_PREFIX, EdgeRoute, ObjectMeta, ObjectName, RouteKind};
 use rialto_types::id::{self, Namespace, ServiceName};
 use rialto_types::object::{self, Category, Document, Key, Kind, Metadata, Spec};
 use rialto_types::resource::route::{HttpMatch, HttpRule};
@@ -49,6 +49,8 @@ struct LiveMetadata {
 struct LiveAnnotations {
     #[serde(rename = "kubectl.kubernetes.io/last-applied-configuration")]
     last_applied: String,
+    #[serde(flatten)]
+    others: BTreeMap<String, String>,
 }
 
 /// What the status writer needs of an object.
@@ -92,7 +94,9 @@ impl LiveObject {
         let namespace = self.metadata.namespace.parse().ok()?;
         let name = ObjectName { namespace, name: self.metadata.name.to_string() };
         let StatementSource { uid, generation, created_at, .. } = self.metadata.source();
-        let meta = ObjectMeta { name, created_at, annotations: Default::default() };
+        let mut annotations = self.metadata.annotations.others.clone();
+        annotations.retain(|key, _| key.starts_with(ANNOTATION_PREFIX));
+        let meta = ObjectMeta { name, created_at, annotations };
         Some((EdgeRoute::parse(kind, meta, &self.spec), uid, generation))
     }
 

@@ -543,7 +543,15 @@ impl RegistryValidator<'_> {
             }
         }
         let CheckItem { interval, unhealthy_after, healthy_after, .. } = item;
-        Some(HealthCheckSpec { probe, port, interval, timeout, unhealthy_after, healthy_after })
+        Some(HealthCheckSpec {
+            probe,
+            port,
+            interval,
+            timeout,
+            unhealthy_after,
+            healthy_after,
+            tls: None,
+        })
     }
 
     fn add_callers(&mut self, items: Vec<CallerItem>, registry: &mut Registry) {

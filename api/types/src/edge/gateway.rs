@@ -37,9 +37,8 @@ pub struct GatewaySpec {
     pub addresses: Vec<Value>,
     #[serde(default)]
     pub infrastructure: Infrastructure,
-    /// Client certificates, towards clients (`frontend`) or backends (`backend`).
     #[serde(default)]
-    pub tls: BTreeMap<String, Value>,
+    pub tls: GatewayTls,
     /// Ignored: no ListenerSet attaches.
     pub allowed_listeners: Option<Value>,
     /// Ignored: a route attaches only through `parentRefs`.
@@ -56,6 +55,71 @@ impl GatewaySpec {
             }
         }
         Ok(())
+    }
+}
+
+/// Client certificates: those that clients must present, and the one that backends get.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+pub struct GatewayTls {
+    frontend: FrontendTls,
+    backend: BackendTls,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+struct FrontendTls {
+    default: PortTls,
+    per_port: Vec<PortOverride>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+struct PortTls {
+    validation: Option<FrontendValidation>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct PortOverride {
+    port: u16,
+    tls: PortTls,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+struct BackendTls {
+    client_certificate_ref: Option<ObjectRef>,
+}
+
+/// The CAs of the clients' certificates.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+pub struct FrontendValidation {
+    pub ca_certificate_refs: Vec<ObjectRef>,
+    pub mode: ValidationMode,
+}
+
+/// Whether a client without a valid certificate is refused.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
+pub enum ValidationMode {
+    #[default]
+    AllowValidOnly,
+    AllowInsecureFallback,
+}
+
+impl GatewayTls {
+    pub fn validation(&self, port: u16) -> Option<&FrontendValidation> {
+        let own = self.frontend.per_port.iter().find(|it| it.port == port);
+        own.map_or(&self.frontend.default, |it| &it.tls).validation.as_ref()
+    }
+
+    pub fn validates_clients(&self) -> bool {
+        self.frontend != FrontendTls::default()
+    }
+
+    pub fn client_certificate(&self) -> Option<&ObjectRef> {
+        self.backend.client_certificate_ref.as_ref()
     }
 }
 

@@ -120,3 +120,8 @@ pub(super) fn parse_field<T: DeserializeOwned>(
         FieldError { field, reason: text::humanize_error(&error.inner().to_string()) }
     })
 }
+
+/// Unused features stay out of a table, so that an earlier release can read it.
+pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}

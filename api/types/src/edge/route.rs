@@ -8,8 +8,10 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::external_auth::{self, AuthorizerOptions};
 use super::object::parse_field;
 use super::object::{GATEWAY_GROUP, MULTICLUSTER_GROUP, ObjectMeta, ObjectName, ObjectRef};
+use super::settings::{ANNOTATION_PREFIX, ClientRules};
 use crate::id::Namespace;
 use crate::limits;
 use crate::resource::route::{
@@ -121,9 +123,9 @@ pub struct EdgeRouteRule {
     pub backends: Vec<EdgeBackendRef>,
     /// The targets of the mirror filters, in their order.
     pub mirrors: Vec<ObjectRef>,
-    /// The type of a filter that calls on something else, such as `ExtensionRef`. It must not be
+    /// The error is a filter that is invalid or unknown, such as `ExtensionRef`. It must not be
     /// skipped, so the rule's requests fail (Gateway API, HTTPRouteFilter).
-    pub unresolved_filter: Option<String>,
+    pub authorizer: Result<Option<(ObjectRef, AuthorizerOptions)>, FieldError>,
 }
 
 /// A backend of any kind that gets a share of a rule's traffic.
@@ -148,6 +150,16 @@ impl EdgeRoute {
             Err(error) => (Vec::new(), Err(error)),
         };
         Self { kind, meta, parents, hostnames, rules }
+    }
+
+    /// The rules in the route's annotations.
+    pub fn client_rules(&self) -> Result<ClientRules, FieldError> {
+        let mut rules = ClientRules::default();
+        for (key, value) in &self.meta.annotations {
+            let Some(name) = key.strip_prefix(ANNOTATION_PREFIX) else { continue };
+            rules.set(name, value.trim()).or_else(|error| invalid(key, error.to_string()))?;
+        }
+        Ok(rules)
     }
 
     /// The route's kind and name.
@@ -238,12 +250,15 @@ fn take_references(
     if let Some(fields) = rule.as_object_mut() {
         fields.remove("name");
     }
-    let mut unresolved_filter = take_external_filters(rule);
+    let mut authorizer = parse_authorizer(kind, field, &take_external_filters(rule));
     let mut backends = Vec::new();
     let listed = rule.get_mut("backendRefs").and_then(Value::as_array_mut);
     for (at, value) in listed.into_iter().flatten().enumerate() {
         let mut written = std::mem::replace(value, placeholder());
-        unresolved_filter = take_external_filters(&mut written).or(unresolved_filter);
+        if !take_external_filters(&mut written).is_empty() {
+            let field = format!("{field}.backendRefs[{at}].filters");
+            authorizer = invalid(field, "a backend can only have header modifiers").map(|()| None);
+        }
         let backend = parse_backend(kind, &format!("{field}.backendRefs[{at}]"), written)?;
         value["weight"] = backend.weight.into();
         backends.push(backend);
@@ -256,16 +271,36 @@ fn take_references(
         mirrors.push(parse_field(&field, target)?);
         *target = placeholder();
     }
-    Ok(EdgeRouteRule { http: HttpRule::default(), backends, mirrors, unresolved_filter })
+    Ok(EdgeRouteRule { http: HttpRule::default(), backends, mirrors, authorizer })
 }
 
-/// Removes the filters that refer to other objects from a rule or backend, and returns a type.
-fn take_external_filters(owner: &mut Value) -> Option<String> {
-    let is_external = |it: &Value| it["type"] == "ExtensionRef" || it["type"] == "ExternalAuth";
-    let filters = owner.get_mut("filters")?.as_array_mut()?;
-    let kind = filters.iter().find(|filter| is_external(filter))?["type"].as_str()?.to_owned();
-    filters.retain(|filter| !is_external(filter));
-    Some(kind)
+/// Takes the filters that refer to other objects out of a rule or backend.
+fn take_external_filters(owner: &mut Value) -> Vec<Value> {
+    let is_external = |it: &mut Value| {
+        matches!(it.get("type").and_then(Value::as_str), Some("ExtensionRef" | "ExternalAuth"))
+    };
+    let filters = owner.get_mut("filters").and_then(Value::as_array_mut);
+    filters.map_or_else(Vec::new, |filters| filters.extract_if(.., is_external).collect())
+}
+
+fn parse_authorizer(
+    kind: RouteKind,
+    rule: &str,
+    filters: &[Value],
+) -> Result<Option<(ObjectRef, AuthorizerOptions)>, FieldError> {
+    let field = format!("{rule}.filters");
+    let reason = match filters {
+        [] => return Ok(None),
+        _ if filters.iter().any(|it| it["type"] == "ExtensionRef") => {
+            "Rialto has no filter ExtensionRef; remove it"
+        }
+        [only] if kind.is_http() => {
+            let field = format!("{field}[].externalAuth");
+            return external_auth::parse(&field, &only["externalAuth"]).map(Some);
+        }
+        _ => "only a rule for requests can have an ExternalAuth filter, and only one",
+    };
+    Err(FieldError { field, reason: reason.into() })
 }
 
 fn parse_backend(

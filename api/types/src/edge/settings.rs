@@ -1,11 +1,13 @@
 //! The settings of one Gateway that Gateway API has no field for.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::num::NonZeroU32;
+use std::num::{NonZeroU32, NonZeroU64};
 
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
+use super::object::is_default;
 use crate::limits;
 use crate::resource::route::is_normalized_path;
 
@@ -28,6 +30,32 @@ pub struct EdgeSettings {
     pub request_burst_per_address: Option<NonZeroU32>,
     /// The path at which HTTP and HTTPS listeners respond to a load balancer's health checks.
     pub health_path: Option<String>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub clients: ClientRules,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub requires_tls13: bool,
+    /// By the listener's name.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub listeners: BTreeMap<String, ListenerSettings>,
+}
+
+/// A listener's own settings. Its rules add to the Gateway's; the other fields replace them.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+pub struct ListenerSettings {
+    pub clients: ClientRules,
+    pub proxy_protocol: Option<bool>,
+    pub requires_tls13: Option<bool>,
+}
+
+/// What a Gateway, a listener or a route demands of clients. A client must satisfy all three.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+pub struct ClientRules {
+    /// Empty allows every address.
+    pub allowed: Vec<IpNet>,
+    pub denied: Vec<IpNet>,
+    pub max_body_bytes: Option<NonZeroU64>,
 }
 
 /// What is wrong with a setting, or with several together.
@@ -35,12 +63,13 @@ pub struct EdgeSettings {
 pub enum SettingError {
     #[error("`{value}` is not {expected}")]
     Value { value: String, expected: String },
-    #[error("has {0} ranges, at most {max} are allowed", max = limits::EDGE_TRUSTED_PROXIES_MAX)]
-    TooManyRanges(usize),
+    #[error("has {0} ranges, at most {1} are allowed")]
+    TooManyRanges(usize, usize),
     #[error(
         "is not a setting: expected `proxy-protocol`, `trusted-proxies`, `trusted-hops`, \
          `max-connections-per-address`, `requests-per-second-per-address`, \
-         `request-burst-per-address` or `health-path`"
+         `request-burst-per-address`, `health-path`, `min-tls-version`, `allowed-clients`, \
+         `denied-clients` or `max-body-size`; only the last three apply to a route"
     )]
     Unknown,
     #[error(
@@ -48,6 +77,10 @@ pub enum SettingError {
          address; list the addresses of your load balancers"
     )]
     NoTrustedProxies,
+    #[error("the Gateway has no listener `{0}`; correct or remove the settings that end in `.{0}`")]
+    NoListener(String),
+    #[error("the listeners of port {0} differ in `proxy-protocol`; set it for all of them")]
+    MixedPort(u16),
     #[error("`{setting}` has no effect alone; also set {needs}")]
     Alone { setting: &'static str, needs: &'static str },
 }
@@ -56,14 +89,17 @@ impl EdgeSettings {
     /// Sets one setting from its text.
     pub fn set(&mut self, name: &str, value: &str) -> Result<(), SettingError> {
         let value = value.trim();
-        let expected =
-            |what: &str| SettingError::Value { value: value.into(), expected: what.into() };
+        if let Some((name, listener)) = name.split_once('.') {
+            return self.listeners.entry(listener.into()).or_default().set(name, value);
+        }
+        let expected = |what: &str| unexpected(value, what);
         let count = || value.parse().map(NonZeroU32::new).map_err(|_| expected("a whole number"));
         match name {
-            "proxy-protocol" => {
-                self.proxy_protocol = value.parse().map_err(|_| expected("`true` or `false`"))?;
+            "proxy-protocol" => self.proxy_protocol = parse_switch(value)?,
+            "min-tls-version" => self.requires_tls13 = is_tls13(value)?,
+            "trusted-proxies" => {
+                self.trusted_proxies = parse_ranges(value, limits::EDGE_TRUSTED_PROXIES_MAX)?
             }
-            "trusted-proxies" => self.trusted_proxies = parse_ranges(value)?,
             "trusted-hops" => {
                 let max = limits::EDGE_TRUSTED_HOPS_MAX;
                 let hops = value.parse().ok().filter(|hops: &u8| *hops <= max);
@@ -81,14 +117,16 @@ impl EdgeSettings {
                 }
                 self.health_path = Some(value.into());
             }
-            _ => return Err(SettingError::Unknown),
+            _ => return self.clients.set(name, value),
         }
         Ok(())
     }
 
     /// Checks the settings that depend on each other.
     pub fn check(&self) -> Result<(), SettingError> {
-        let has_proxy = self.proxy_protocol || self.trusted_hops > 0;
+        let has_proxy = self.proxy_protocol
+            || self.listeners.values().any(|it| it.proxy_protocol == Some(true))
+            || self.trusted_hops > 0;
         let alone = |setting, needs| Err(SettingError::Alone { setting, needs });
         if has_proxy && self.trusted_proxies.is_empty() {
             Err(SettingError::NoTrustedProxies)
@@ -103,6 +141,19 @@ impl EdgeSettings {
         }
     }
 
+    pub fn expects_proxy_header(&self, listener: &str) -> bool {
+        self.listeners.get(listener).and_then(|it| it.proxy_protocol).unwrap_or(self.proxy_protocol)
+    }
+
+    pub fn demands_tls13(&self, listener: &str) -> bool {
+        self.listeners.get(listener).and_then(|it| it.requires_tls13).unwrap_or(self.requires_tls13)
+    }
+
+    /// The Gateway's rules, and the listener's.
+    pub fn client_rules(&self, listener: &str) -> impl Iterator<Item = &ClientRules> {
+        [&self.clients].into_iter().chain(self.listeners.get(listener).map(|it| &it.clients))
+    }
+
     /// Whether `address` is one of the trusted proxies.
     pub fn trusts(&self, address: IpAddr) -> bool {
         let address = address.to_canonical();
@@ -110,16 +161,83 @@ impl EdgeSettings {
     }
 }
 
-fn parse_ranges(text: &str) -> Result<Vec<IpNet>, SettingError> {
-    let parse = |range: &str| {
-        let parsed = range.parse::<IpNet>().or_else(|_| range.parse::<IpAddr>().map(IpNet::from));
-        let expected = "an address or a range such as `10.0.0.0/8`";
-        parsed.map_err(|_| SettingError::Value { value: range.into(), expected: expected.into() })
+impl ListenerSettings {
+    fn set(&mut self, name: &str, value: &str) -> Result<(), SettingError> {
+        match name {
+            "proxy-protocol" => self.proxy_protocol = Some(parse_switch(value)?),
+            "min-tls-version" => self.requires_tls13 = Some(is_tls13(value)?),
+            _ => return self.clients.set(name, value),
+        }
+        Ok(())
+    }
+}
+
+impl ClientRules {
+    pub(super) fn set(&mut self, name: &str, value: &str) -> Result<(), SettingError> {
+        let ranges = || parse_ranges(value, limits::EDGE_CLIENT_RANGES_MAX);
+        match name {
+            "allowed-clients" => {
+                // A template that yields nothing must not open a site.
+                let allowed = Some(ranges()?).filter(|ranges| !ranges.is_empty());
+                self.allowed = allowed.ok_or_else(|| unexpected(value, A_RANGE))?;
+            }
+            "denied-clients" => self.denied = ranges()?,
+            "max-body-size" => {
+                let bytes =
+                    parse_size(value).ok_or_else(|| unexpected(value, "a size such as `10Mi`"));
+                self.max_body_bytes = NonZeroU64::new(bytes?);
+            }
+            _ => return Err(SettingError::Unknown),
+        }
+        Ok(())
+    }
+
+    pub fn admits(&self, address: IpAddr) -> bool {
+        let has = |ranges: &[IpNet]| ranges.iter().any(|it| it.contains(&address.to_canonical()));
+        (self.allowed.is_empty() || has(&self.allowed)) && !has(&self.denied)
+    }
+}
+
+const A_RANGE: &str = "an address or a range such as `10.0.0.0/8`";
+
+fn unexpected(value: &str, expected: &str) -> SettingError {
+    SettingError::Value { value: value.into(), expected: expected.into() }
+}
+
+fn parse_switch(value: &str) -> Result<bool, SettingError> {
+    value.parse().map_err(|_| unexpected(value, "`true` or `false`"))
+}
+
+fn is_tls13(version: &str) -> Result<bool, SettingError> {
+    match version {
+        "1.2" => Ok(false),
+        "1.3" => Ok(true),
+        _ => Err(unexpected(version, "`1.2` or `1.3`")),
+    }
+}
+
+/// Kubernetes' binary suffixes, and nginx's spellings of them.
+fn parse_size(text: &str) -> Option<u64> {
+    let number = text.trim_end_matches(char::is_alphabetic);
+    let shift = match text[number.len()..].to_ascii_lowercase().as_str() {
+        "" => 0,
+        "k" | "ki" => 10,
+        "m" | "mi" => 20,
+        "g" | "gi" => 30,
+        _ => return None,
     };
-    let ranges = text.split([',', ' ', '\n']).filter(|range| !range.is_empty());
+    number.parse::<u64>().ok()?.checked_mul(1 << shift)
+}
+
+fn parse_ranges(text: &str, max: usize) -> Result<Vec<IpNet>, SettingError> {
+    let parse = |range: &str| {
+        let single = || range.parse::<IpAddr>().map(|address| address.to_canonical().into());
+        range.parse::<IpNet>().or_else(|_| single()).map_err(|_| unexpected(range, A_RANGE))
+    };
+    let ranges = text.split(',').flat_map(str::split_whitespace);
     let ranges = ranges.map(parse).collect::<Result<Vec<_>, _>>()?;
-    if ranges.len() > limits::EDGE_TRUSTED_PROXIES_MAX {
-        return Err(SettingError::TooManyRanges(ranges.len()));
+    if ranges.len() > max {
+        return Err(SettingError::TooManyRanges(ranges.len(), max));
     }
     Ok(ranges)
 }

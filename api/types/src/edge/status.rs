@@ -50,7 +50,14 @@ macro_rules! spelled {
 
 spelled!(
     /// A condition's `type`.
-    ConditionKind { Accepted, Programmed, ResolvedRefs, Conflicted, OverlappingTLSConfig }
+    ConditionKind {
+        Accepted,
+        Programmed,
+        ResolvedRefs,
+        Conflicted,
+        OverlappingTLSConfig,
+        InsecureFrontendValidationMode,
+    }
 );
 
 spelled!(
@@ -80,6 +87,12 @@ spelled!(
         NoMatchingListenerHostname,
         InvalidKind,
         BackendNotFound,
+        Conflicted,
+        ConfigurationChanged,
+        InvalidCACertificateKind,
+        InvalidCACertificateRef,
+        InvalidClientCertificateRef,
+        NoValidCACertificate,
     }
 );
 

@@ -1,13 +1,16 @@
 //! The compiled form of one Gateway, which the agent sends to that Gateway's processes.
 
 use std::collections::BTreeMap;
+use std::mem::take;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::object::ObjectName;
-use super::settings::EdgeSettings;
+use super::external_auth::AuthorizerOptions;
+use super::object::{ObjectName, is_default};
+use super::settings::{ClientRules, EdgeSettings};
+use crate::format::Format;
 use crate::id::ServiceName;
 use crate::resource::route::{Fraction, HttpFilter};
 use crate::resource::service::{ServicePort, Transport};
@@ -28,9 +31,37 @@ pub struct EdgeTable {
     /// The local Services that rules lead to, with the ports and protocols that they use. The
     /// local table must have their endpoints under the same names, exported or not.
     pub services: BTreeMap<ServiceName, Vec<ServicePort>>,
+    /// What the edge presents to endpoints under a BackendTLSPolicy.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub client_certificate: Option<CertificateFiles>,
 }
 
 impl EdgeTable {
+    /// For an edge of an earlier release, closes each listener and rule whose demands it would miss.
+    #[must_use]
+    pub fn for_reader(mut self: Arc<Self>, reader: Format) -> Arc<Self> {
+        if reader >= Format::NINTH {
+            return self;
+        }
+        let Self { settings, listeners, rules, client_certificate, .. } = Arc::make_mut(&mut self);
+        *client_certificate = None;
+        let (has_rules, own) =
+            (!is_default(&take(&mut settings.clients)), take(&mut settings.listeners));
+        let requires_tls13 = take(&mut settings.requires_tls13);
+        for listener in listeners {
+            let has_own =
+                listener.client_validation.take().is_some() || own.contains_key(&listener.name);
+            if has_own || has_rules || (requires_tls13 && listener.protocol.terminates_tls()) {
+                listener.hosts.clear();
+            }
+        }
+        for rule in rules.iter_mut().filter(|rule| !is_default(&rule.guards)) {
+            let rule = Arc::make_mut(rule);
+            (rule.backends, rule.mirrors, rule.guards) = Default::default();
+        }
+        self
+    }
+
     /// For each rule, its index in `before` if the two tables share it.
     pub fn shared_rules(&self, before: &Self) -> Vec<Option<usize>> {
         let indexes: BTreeMap<*const EdgeRule, usize> =
@@ -86,6 +117,18 @@ pub struct EdgeListener {
     /// For each hostname of a route, spelled like `hostname`: ascending indexes into
     /// [`EdgeTable::rules`].
     pub hosts: BTreeMap<String, Vec<usize>>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub client_validation: Option<ClientValidation>,
+}
+
+/// How a listener verifies its clients' certificates.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ClientValidation {
+    /// CA certificates in PEM.
+    pub bundle: Arc<str>,
+    /// Whether a client without a valid certificate is served too.
+    pub is_optional: bool,
 }
 
 /// A listener's protocol and TLS mode.
@@ -139,6 +182,39 @@ pub struct EdgeRule {
     pub backends: Vec<EdgeBackend>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub mirrors: Vec<EdgeMirror>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub guards: RuleGuards,
+}
+
+/// What a client must pass before a rule forwards it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+pub struct RuleGuards {
+    pub clients: ClientRules,
+    pub authorizer: Option<Arc<Authorizer>>,
+}
+
+/// A service that allows or denies each request.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Authorizer {
+    pub target: BackendTarget,
+    pub options: AuthorizerOptions,
+}
+
+impl EdgeRule {
+    /// The services without which the rule's calls fail.
+    pub fn needed_targets(&self) -> impl Iterator<Item = &BackendTarget> {
+        let backends = self.backends.iter().filter(|it| it.weight > 0).map(|it| &it.target);
+        backends.chain(self.guards.authorizer.iter().map(|it| &it.target))
+    }
+
+    /// Every service that the rule names.
+    pub fn targets(&self) -> impl Iterator<Item = &BackendTarget> {
+        let backends = self.backends.iter().map(|it| &it.target);
+        let mirrors = self.mirrors.iter().map(|it| &it.target);
+        backends.chain(mirrors).chain(self.guards.authorizer.iter().map(|it| &it.target))
+    }
 }
 
 /// A share of a rule's traffic.

@@ -2,6 +2,7 @@ use proptest::collection::{btree_map, vec};
 use proptest::prelude::*;
 
 use super::*;
+use crate::edge::{ObjectName, TlsPort};
 
 fn endpoint() -> impl Strategy<Value = LocalEndpoint> {
     (0..4_u8, 0..3_u16, any::<bool>()).prop_map(|(last, port, is_healthy)| LocalEndpoint {
@@ -32,6 +33,7 @@ fn table(revision: u64) -> impl Strategy<Value = LocalTable> {
     let endpoints = vec(endpoint(), 0..4).prop_map(Arc::from);
     let services = btree_map(service(), endpoints, 0..6);
     (services, vec(caller(), 0..8)).prop_map(move |(services, callers)| LocalTable {
+        tls: Default::default(),
         cluster: "east".parse().expect("a label"),
         epoch: 1,
         revision,
@@ -42,6 +44,23 @@ fn table(revision: u64) -> impl Strategy<Value = LocalTable> {
 }
 
 proptest! {
+    #[test]
+    fn an_earlier_release_gets_no_port_that_needs_tls(mut table in table(1), name in service()) {
+        let policy = serde_json::json!({
+            "policy": ObjectName { namespace: name.namespace.clone(), name: "a".into() },
+            "id": 1, "serverName": "a.test", "names": [], "trust": "system",
+        });
+        let tls = Arc::make_mut(&mut table.tls);
+        tls.policies.push(serde_json::from_value(policy).expect("a policy"));
+        let port = TlsPort { policy: 0, covers_connections: true };
+        tls.ports.insert(name.clone(), [(80, port)].into());
+        let earlier = Arc::new(table).for_reader(Format::EIGHTH);
+        prop_assert!(is_default(&earlier.tls));
+        for (service, endpoints) in &earlier.services {
+            prop_assert!(endpoints.iter().all(|it| it.ports.is_empty() == (*service == name)));
+        }
+    }
+
     #[test]
     fn a_delta_transforms_one_table_into_the_other(before in table(1), after in table(2)) {
         let change = LocalChange::between(&before, &after);
@@ -72,6 +91,7 @@ fn an_older_gateway_treats_callers_it_cannot_parse_as_anonymous() {
     let [known, dotted] = [[10, 0, 0, 1], [10, 0, 0, 2]].map(IpAddr::from);
     let callers = BTreeMap::from([(known, caller("web")), (dotted, caller("web.v2"))]);
     let table = Arc::new(LocalTable {
+        tls: Default::default(),
         cluster: "east".parse().expect("a label"),
         epoch: 1,
         revision: 1,

@@ -24,7 +24,9 @@ pub use filter::{
     HeaderField, HeaderModifier, HttpFilter, HttpFilterKind, PathModifier, Redirect, Rewrite,
     Scheme,
 };
-pub(crate) use filter::{check as check_filters, check_mutable_header, for_format_4};
+pub(crate) use filter::{
+    check as check_filters, check_header_name, check_mutable_header, for_format_4,
+};
 pub use grpc::{GrpcMatch, GrpcMethodMatch, GrpcRouteSpec, GrpcRule};
 pub use mirror::{Fraction, MirrorRef, RequestMirror};
 pub use pattern::{PatternCache, Patterns};

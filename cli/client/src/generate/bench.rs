@@ -263,7 +263,15 @@ fn local_table(arguments: &Arguments) -> LocalTable {
 fn empty_table(cluster: ClusterName) -> LocalTable {
     let services = BTreeMap::new();
     let callers = Arc::default();
-    LocalTable { cluster, epoch: 1, revision: 1, services, callers, usage: BTreeMap::new() }
+    LocalTable {
+        tls: Default::default(),
+        cluster,
+        epoch: 1,
+        revision: 1,
+        services,
+        callers,
+        usage: BTreeMap::new(),
+    }
 }
 
 fn cluster_name(side: &str) -> ClusterName {

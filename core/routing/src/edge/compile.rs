@@ -16,8 +16,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use rialto_types::edge::{
-    Condition, ConditionKind, EdgeRoute, EdgeSettings, EdgeTable, Gateway, GatewayStatus,
-    ObjectName, Reason, ReferenceGrant, RouteKey, RouteKind, RouteParentStatus,
+    CertificateFiles, Condition, ConditionKind, EdgeRoute, EdgeSettings, EdgeTable, Gateway,
+    GatewayStatus, ObjectName, Reason, ReferenceGrant, RouteKey, RouteKind, RouteParentStatus,
 };
 use rialto_types::map::Map;
 
@@ -81,7 +81,9 @@ impl EdgeCompiler {
         for gateway in &inputs.gateways {
             let listeners = listeners::check(gateway, inputs, &grants);
             let attachments = Attachments::new(listeners.len(), has_grpc);
-            drafts.insert(&gateway.meta.name, Draft { gateway, listeners, attachments });
+            let certificate = listeners::client_certificate(gateway, inputs, &grants);
+            drafts
+                .insert(&gateway.meta.name, Draft { gateway, listeners, attachments, certificate });
         }
         let mut oldest_first: Vec<&Arc<EdgeRoute>> = inputs.routes.iter().collect();
         oldest_first.sort_by(|a, b| compare_age(a, b));
@@ -167,7 +169,8 @@ pub fn permitted_secrets(gateway: &Gateway, grants: &[ReferenceGrant]) -> BTreeS
     let grants = Grants::new(grants);
     let namespace = &gateway.meta.name.namespace;
     let listeners = gateway.spec.iter().flat_map(|spec| &spec.listeners);
-    let references = listeners.flat_map(listeners::certificate_refs);
+    let for_backends = gateway.spec.iter().filter_map(|spec| spec.tls.client_certificate());
+    let references = listeners.flat_map(listeners::certificate_refs).chain(for_backends);
     references.filter_map(|it| listeners::permitted_secret(it, namespace, &grants).ok()).collect()
 }
 
@@ -176,6 +179,8 @@ struct Draft<'a> {
     gateway: &'a Gateway,
     listeners: Vec<CheckedListener<'a>>,
     attachments: Attachments,
+    /// The one for backends.
+    certificate: Option<Result<CertificateFiles, Condition>>,
 }
 
 impl Draft<'_> {
@@ -190,7 +195,14 @@ impl Draft<'_> {
             Err(rejection) => {
                 // A misspelt setting must not keep a deleted route in service.
                 let served = inputs.served_settings.get(&self.gateway.meta.name);
-                let served = served.filter(|_| rejection.reason == Reason::InvalidParameters);
+                let served = served.filter(|it| {
+                    rejection.reason == Reason::InvalidParameters
+                        && self
+                            .gateway
+                            .spec
+                            .iter()
+                            .all(|spec| settings::check_listeners(it, spec).is_ok())
+                });
                 let table = served.map(|settings| self.table(settings.clone(), routes));
                 let kept =
                     if table.is_some() { "; the last valid settings stay in use" } else { "" };
@@ -205,7 +217,8 @@ impl Draft<'_> {
 
     fn table(&self, settings: EdgeSettings, routes: &[&ResolvedRoute]) -> EdgeTable {
         let name = self.gateway.meta.name.clone();
-        table::build(name, settings, &self.listeners, &self.attachments, routes)
+        let table = table::build(name, settings, &self.listeners, &self.attachments, routes);
+        EdgeTable { client_certificate: self.certificate.clone().and_then(Result::ok), ..table }
     }
 
     /// The conditions of a Gateway whose spec and settings are valid.
@@ -234,6 +247,21 @@ impl Draft<'_> {
         } else {
             Condition::met(Programmed, Reason::Programmed, "the Gateway is programmed")
         };
-        vec![accepted, programmed]
+        [accepted, programmed].into_iter().chain(self.tls_conditions()).collect()
+    }
+
+    fn tls_conditions(&self) -> impl Iterator<Item = Condition> {
+        let valid = Condition::met(
+            ConditionKind::ResolvedRefs,
+            Reason::ResolvedRefs,
+            "the client certificate is valid",
+        );
+        let resolved = self.certificate.clone().map(|found| found.err().unwrap_or(valid));
+        let mut validations = self.listeners.iter().flat_map(|it| &it.client_validation);
+        let insecure = validations.any(|it| it.is_optional).then(|| {
+            let kind = ConditionKind::InsecureFrontendValidationMode;
+            Condition::met(kind, Reason::ConfigurationChanged, "clients need no valid certificate")
+        });
+        resolved.into_iter().chain(insecure)
     }
 }

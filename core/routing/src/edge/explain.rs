@@ -100,7 +100,7 @@ impl Explainer<'_> {
         }
         let name = request.server_name.as_deref().or(request.host.as_deref());
         let server_name = name.filter(|_| protocol.is_tls());
-        let connection = EdgeConnection { transport, port, server_name };
+        let connection = EdgeConnection { transport, port, server_name, client: None };
         let protocol = if protocol.is_tls() { self.handshake(connection)? } else { protocol };
         if protocol.is_http() {
             return self.trace_request(connection, draw);
@@ -161,6 +161,12 @@ impl Explainer<'_> {
             }
             EdgeAction::Fail(error) => return Err(error),
         };
+        if let Some((service, port)) =
+            decision.guards.authorizer.as_ref().and_then(|it| it.target.in_view())
+        {
+            let text = format_args!("the result depends on the authorizer {service} port {port}");
+            self.steps.step(Stage::Access, text);
+        }
         let filters = decision.filters;
         let mut call = self.call(destination);
         let path = filters.rewritten_path(path).unwrap_or_else(|| path.into());

@@ -12,6 +12,9 @@ use rialto_types::resource::service::ServicePort;
 /// Shared between compilations for as long as no service changes.
 pub type PortsByService = Arc<BTreeMap<ServiceName, Vec<ServicePort>>>;
 
+/// The CA certificates in PEM of each ConfigMap whose `ca.crt` is valid.
+pub type CaBundles = Arc<BTreeMap<ObjectName, Arc<str>>>;
+
 /// The input of [`super::compile`]. The order of the lists does not matter.
 #[derive(Debug, Clone, Default)]
 pub struct EdgeInputs {
@@ -31,6 +34,7 @@ pub struct EdgeInputs {
     pub secrets: BTreeMap<ObjectName, Result<CertificateFiles, SecretError>>,
     /// The data of the ConfigMaps that Gateways name in `infrastructure.parametersRef`.
     pub config_maps: BTreeMap<ObjectName, BTreeMap<String, String>>,
+    pub bundles: CaBundles,
     /// The TCP port of the edges' health endpoints and metrics, where the agent knows it.
     pub admin_port: Option<u16>,
     /// The settings of the tables in use. They stand in for settings that have become invalid.

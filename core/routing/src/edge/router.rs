@@ -7,10 +7,11 @@
 mod index;
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rialto_types::edge::{EdgeListener, EdgeTable, ListenerProtocol};
+use rialto_types::edge::{ClientRules, EdgeListener, EdgeTable, ListenerProtocol, RuleGuards};
 use rialto_types::error::Code;
 use rialto_types::id::ServiceName;
 use rialto_types::resource::route::{HeaderField, Scheme};
@@ -45,6 +46,8 @@ pub struct EdgeConnection<'a> {
     pub port: u16,
     /// The SNI, on a TLS or HTTPS port.
     pub server_name: Option<&'a str>,
+    /// The client's address. Without it, `explain` lists the rules about addresses.
+    pub client: Option<IpAddr>,
 }
 
 /// The service to call through the outbound path, by its name in [`super::snapshot_view`].
@@ -67,6 +70,7 @@ pub struct RequestDecision<'a> {
     /// The timeout from the request headers to the end of the response.
     pub timeout: Option<Duration>,
     pub action: EdgeAction<'a>,
+    pub guards: &'a RuleGuards,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -174,7 +178,7 @@ impl EdgeRouter {
         let name = hostname::canonical(host);
         let at = self.listener_for_request(connection, &name)?;
         let listener = &self.table.listeners[at];
-        self.trace_listener(listener, trace);
+        self.enter(listener, connection, trace)?;
         if let Some((prepared, headers)) = self.preflight(at, &name, http) {
             let source = &prepared.rule.source;
             trace.step(Stage::Route, format_args!("{source} has a CORS filter for the request"));
@@ -183,6 +187,14 @@ impl EdgeRouter {
         let prepared = self.find_rule(at, &name, http, trace)?.ok_or_else(|| {
             CallError::new(Code::RouteUnmatched, "no route matches the request's host and path")
         })?;
+        check_client(&prepared.guards.clients, connection, trace)?;
+        // Such a path could leave the authorizer's prefix, or mean something else to the service.
+        if prepared.guards.authorizer.is_some() && normalize::has_dot_segment(http.path) {
+            return Err(CallError::new(
+                Code::RequestMalformed,
+                "the path has a `.` or `..` segment",
+            ));
+        }
         let (scheme, port) = self.dialled(listener, &http);
         let filters = RouteFilters::new(&prepared.rule);
         if let Some((status, location)) = filters.redirect_from(scheme, host, port, &http) {
@@ -222,10 +234,11 @@ impl EdgeRouter {
         let unmatched = || CallError::new(Code::RouteUnmatched, "no route matches the connection");
         let name = hostname::canonical(connection.server_name.unwrap_or_default());
         let at = self.listener_for_connection(connection, &name).ok_or_else(unmatched)?;
-        self.trace_listener(&self.table.listeners[at], trace);
+        self.enter(&self.table.listeners[at], connection, trace)?;
         let first = self.hosts[at].matching(&name).find_map(|host| host.rules.first());
         let prepared = &*self.rules[*first.ok_or_else(unmatched)?];
         trace.step(Stage::Route, format_args!("{} matches", prepared.rule.source));
+        check_client(&prepared.guards.clients, connection, trace)?;
         destination(choose_backend(prepared, draw, trace))
     }
 
@@ -249,6 +262,22 @@ impl EdgeRouter {
         find_backend(rules.filter(|it| choose::matches(&it.rule, &FlowKind::Http(http))), backend)
     }
 
+    /// Whether an open request has passed the guards that this table would apply to it. An authorizer
+    /// that `was_asked` is not asked again.
+    pub fn has_passed_guards(
+        &self,
+        connection: EdgeConnection<'_>,
+        host: &str,
+        http: HttpRequest<'_>,
+        was_asked: bool,
+    ) -> bool {
+        let connection = EdgeConnection { server_name: Some(host), ..connection };
+        match self.route_request(connection, host, http, 0) {
+            Ok(decision) => was_asked || decision.guards.authorizer.is_none(),
+            Err(error) => error.code != Code::AccessDenied,
+        }
+    }
+
     /// Like [`Self::recheck_request`], for a connection or UDP flow.
     pub fn recheck_connection(
         &self,
@@ -257,6 +286,9 @@ impl EdgeRouter {
     ) -> Result<(), RouteLoss> {
         let name = hostname::canonical(connection.server_name.unwrap_or_default());
         let at = self.listener_for_connection(connection, &name).ok_or(RouteLoss::Withdrawn)?;
+        if self.route_connection(connection, 0).is_err_and(|it| it.code == Code::AccessDenied) {
+            return Err(RouteLoss::Withdrawn);
+        }
         let indexes = self.hosts[at].matching(&name).flat_map(|host| &host.rules);
         find_backend(indexes.map(|index| &*self.rules[*index]), backend)
     }
@@ -323,12 +355,53 @@ impl EdgeRouter {
         choose::first_match(rules.map(|index| &*self.rules[index]), &flow, &host, trace)
     }
 
-    fn trace_listener<T: DecisionTrace>(&self, listener: &EdgeListener, trace: &mut T) {
+    fn enter<T: DecisionTrace>(
+        &self,
+        listener: &EdgeListener,
+        connection: EdgeConnection<'_>,
+        trace: &mut T,
+    ) -> Result<(), CallError> {
         let EdgeListener { name, port, hostname, .. } = listener;
         let gateway = &self.table.gateway;
         let text = format_args!("listener {name} of Gateway {gateway} serves {hostname}:{port}");
         trace.step(Stage::Listener, text);
+        if listener.client_validation.as_ref().is_some_and(|it| !it.is_optional) {
+            trace.step(Stage::Access, format_args!("the client needs a valid certificate"));
+        }
+        self.table
+            .settings
+            .client_rules(name)
+            .try_for_each(|it| check_client(it, connection, trace))
     }
+
+    /// The smallest of the limits of the Gateway, the listener and the route.
+    pub fn body_bytes_max(&self, decision: &RequestDecision<'_>) -> Option<u64> {
+        let rules = self
+            .table
+            .settings
+            .client_rules(&decision.listener.name)
+            .chain([&decision.guards.clients]);
+        rules.filter_map(|it| it.max_body_bytes).min().map(u64::from)
+    }
+}
+
+fn check_client<T: DecisionTrace>(
+    rules: &ClientRules,
+    connection: EdgeConnection<'_>,
+    trace: &mut T,
+) -> Result<(), CallError> {
+    for (place, ranges) in [("in", &rules.allowed), ("outside", &rules.denied)] {
+        if T::ENABLED && !ranges.is_empty() {
+            trace.step(Stage::Access, format_args!("the client must be {place} {ranges:?}"));
+        }
+    }
+    if let Some(bytes) = rules.max_body_bytes {
+        trace.step(Stage::Access, format_args!("a request's body may have {bytes} bytes"));
+    }
+    if connection.client.is_none_or(|address| rules.admits(address)) {
+        return Ok(());
+    }
+    Err(CallError::new(Code::AccessDenied, "the client's address is not allowed"))
 }
 
 fn decision<'a>(
@@ -341,7 +414,15 @@ fn decision<'a>(
     let filters = RouteFilters::new(rule);
     let rule_filters = RouteFilters::new(&prepared.rule);
     let timeout = rule.timeout;
-    RequestDecision { listener, rule: &rule.source, filters, rule_filters, timeout, action }
+    RequestDecision {
+        listener,
+        rule: &rule.source,
+        filters,
+        rule_filters,
+        timeout,
+        action,
+        guards: &prepared.guards,
+    }
 }
 
 fn choose_backend<'a, T: DecisionTrace>(

@@ -1,7 +1,9 @@
 //! Table tests. Those of routing and statuses follow Gateway API's conformance cases, whose names
 //! their comments give.
 
+mod backend_tls;
 mod clients;
+mod guards;
 mod routing;
 mod statuses;
 mod views;
@@ -123,7 +125,7 @@ fn get(router: &EdgeRouter, host: &str, path: &str) -> String {
 }
 
 fn tcp(port: u16, server_name: Option<&str>) -> EdgeConnection<'_> {
-    EdgeConnection { transport: Transport::Tcp, port, server_name }
+    EdgeConnection { client: None, transport: Transport::Tcp, port, server_name }
 }
 
 /// A rule that sends a path prefix to a Service of the route's namespace.

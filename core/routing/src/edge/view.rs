@@ -59,7 +59,10 @@ fn awaits_policies(snapshot: &Snapshot, service: &ServiceName) -> bool {
 /// The local table with the endpoints of the edge's local Services under their local names.
 pub fn local_view(table: &LocalTable, edge: &EdgeTable) -> LocalTable {
     let mut view = table.clone();
+    let tls = Arc::make_mut(&mut view.tls);
+    tls.client_certificate.clone_from(&edge.client_certificate);
     for service in edge.services.keys() {
+        tls.ports.extend(table.tls.ports.get(service).map(|it| (service.to_local(), it.clone())));
         if let Some(endpoints) = table.services.get(service) {
             view.services.insert(service.to_local(), Arc::clone(endpoints));
         }
@@ -76,8 +79,8 @@ pub fn missing_imports<'a>(
         let tcp = entry.ports.iter().map(|it| it.port);
         tcp.chain(entry.udp_ports.iter().map(|it| it.port)).any(|it| it.get() == port)
     };
-    let backends = edge.rules.iter().flat_map(|it| &it.backends).filter(|it| it.weight > 0);
-    let imports = backends.filter_map(|backend| match &backend.target {
+    let targets = edge.rules.iter().flat_map(|it| it.needed_targets());
+    let imports = targets.filter_map(|target| match target {
         BackendTarget::Import { service, port } => Some((service, *port)),
         BackendTarget::Local { .. } | BackendTarget::Invalid { .. } => None,
     });
@@ -88,8 +91,8 @@ pub fn missing_imports<'a>(
 
 /// The local Services that routes lead to, and that have no endpoint to call.
 pub fn dead_backends<'a>(local: &LocalTable, edge: &'a EdgeTable) -> BTreeSet<&'a ServiceName> {
-    let backends = edge.rules.iter().flat_map(|it| &it.backends).filter(|it| it.weight > 0);
-    let services = backends.filter_map(|backend| match &backend.target {
+    let targets = edge.rules.iter().flat_map(|it| it.needed_targets());
+    let services = targets.filter_map(|target| match target {
         BackendTarget::Local { service, .. } => Some(service),
         BackendTarget::Import { .. } | BackendTarget::Invalid { .. } => None,
     });

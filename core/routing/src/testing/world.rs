@@ -48,6 +48,7 @@ impl World {
     pub fn new() -> Self {
         let start = Instant::now();
         let table = LocalTable {
+            tls: Default::default(),
             cluster: parse("east"),
             epoch: 1,
             revision: 1,

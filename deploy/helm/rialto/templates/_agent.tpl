@@ -21,6 +21,10 @@ registry:
     {{- if dig "enabled" false (.Values.edge | default dict) }}
     edge: {{ include "rialto.edgeSettings" . }}
     {{- end }}
+{{- if dig "clientCertificateSecret" "" (.Values.backendTls | default dict) }}
+backendTls:
+  clientCertificate: {certificateFile: /var/run/rialto-client/tls.crt, keyFile: /var/run/rialto-client/tls.key}
+{{- end }}
 socket: /var/lib/rialto/agent.sock
 listen: {{ include "rialto.any" . }}:9905"
 advertise: {{ .Release.Name }}-agent.{{ .Release.Namespace }}.svc:9905

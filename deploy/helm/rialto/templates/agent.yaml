@@ -40,6 +40,15 @@ rules:
 - apiGroups: [gateway.networking.k8s.io]
   resources: [httproutes, grpcroutes, tcproutes, tlsroutes, udproutes]
   verbs: [list, watch]
+{{- if or (dig "enabled" false (.Values.backendTls | default dict)) (dig "enabled" false (.Values.edge | default dict)) }}
+- apiGroups: [gateway.networking.k8s.io]
+  resources: [backendtlspolicies]
+  verbs: [list, watch]
+# For CA certificates. The agent keeps only the key `ca.crt`.
+- apiGroups: [""]
+  resources: [configmaps]
+  verbs: [list, watch]
+{{- end }}
 # To tell a deleted AccessPolicy from a deleted CRD, which must open no service.
 - apiGroups: [apiextensions.k8s.io]
   resources: [customresourcedefinitions]
@@ -50,7 +59,7 @@ rules:
   resources: [accesspolicies/status, failoverpolicies/status, trafficpolicies/status]
   verbs: [patch]
 - apiGroups: [gateway.networking.k8s.io]
-  resources: [httproutes/status, grpcroutes/status, tcproutes/status, tlsroutes/status, udproutes/status]
+  resources: [httproutes/status, grpcroutes/status, tcproutes/status, tlsroutes/status, udproutes/status, backendtlspolicies/status]
   verbs: [patch]
 # Imports, in every namespace that has the service's name, and the status of exports.
 - apiGroups: [multicluster.x-k8s.io]
@@ -234,7 +243,13 @@ spec:
         {{- if $token }}
         - {name: join, mountPath: /var/run/rialto-join, readOnly: true}
         {{- end }}
+        {{- if dig "clientCertificateSecret" "" ($.Values.backendTls | default dict) }}
+        - {name: client, mountPath: /var/run/rialto-client, readOnly: true}
+        {{- end }}
       volumes:
+      {{- with dig "clientCertificateSecret" "" ($.Values.backendTls | default dict) }}
+      - {name: client, secret: {secretName: {{ . | quote }}}}
+      {{- end }}
       - {name: config, configMap: {name: {{ $name }}}}
       - {name: data, emptyDir: {}}
       {{- if $token }}

@@ -146,7 +146,13 @@ spec:
         {{- with $issuers }}
         - {name: issuers, mountPath: /var/run/rialto-jwks-ca, readOnly: true}
         {{- end }}
+        {{- if dig "clientCertificateSecret" "" ($.Values.backendTls | default dict) }}
+        - {name: client, mountPath: /var/run/rialto-client, readOnly: true}
+        {{- end }}
       volumes:
+      {{- with dig "clientCertificateSecret" "" ($.Values.backendTls | default dict) }}
+      - {name: client, secret: {secretName: {{ . | quote }}}}
+      {{- end }}
       - {name: config, configMap: {name: {{ $name }}}}
       - {name: data, emptyDir: {}}
       {{- with $headers }}

@@ -169,7 +169,7 @@ impl RequestHead {
     }
 
     /// Whether the client waits for `100 Continue`, or a short timeout, before it sends the body.
-    pub(crate) fn expects_continue(&self) -> bool {
+    pub fn expects_continue(&self) -> bool {
         self.expects_continue && self.framing() != Framing::None
     }
 

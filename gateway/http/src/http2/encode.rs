@@ -42,12 +42,13 @@ fn append_escaped(text: &str, is_refused: impl Fn(&u8) -> bool, out: &mut Path) 
 /// Encodes a request for an endpoint. `time_left` returns the time until its deadline.
 pub fn request(
     head: &RequestHead,
+    scheme: &str,
     path: &Path,
     time_left: impl FnOnce() -> Option<Duration>,
     out: &mut Vec<u8>,
 ) {
     encode_header(b":method", head.method().as_bytes(), out);
-    encode_header(b":scheme", b"http", out);
+    encode_header(b":scheme", scheme.as_bytes(), out);
     encode_header(b":authority", head.host().unwrap_or(b"localhost"), out);
     encode_header(b":path", path, out);
     let is_grpc = head.is_grpc();

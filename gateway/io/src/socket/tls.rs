@@ -1,4 +1,4 @@
-//! TLS on a TCP socket: the handshake, and the records of a connection that an edge terminates.
+//! TLS on a TCP socket: the handshake, and the records of a client or an endpoint.
 //!
 //! The TLS state lives beside the socket instead of wrapping it. Both directions borrow it, and the
 //! proxies still see the socket's FIN and reset.
@@ -12,15 +12,16 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use bytes::Buf;
-use tokio::io::{AsyncRead, ReadBuf};
+use rustls::pki_types::{CertificateDer, ServerName};
+use tokio::io::{AsyncRead, Interest, ReadBuf};
 use tokio::net::TcpStream;
 
 use super::poll_send_slices;
 use crate::limits;
 use crate::memory::{MemoryBudget, Reservation};
 
-/// The TLS state of a client's connection.
-pub struct ClientTls {
+/// The TLS state of one connection.
+pub struct SocketTls {
     connection: RefCell<rustls::Connection>,
     buffered: RefCell<BufferedBytes>,
 }
@@ -41,19 +42,58 @@ impl BufferedBytes {
     }
 }
 
-impl ClientTls {
+impl SocketTls {
     pub async fn accept(
         config: Arc<rustls::ServerConfig>,
         socket: &TcpStream,
         budget: &MemoryBudget,
     ) -> io::Result<Self> {
-        let mut reservation = budget.reserve(limits::EDGE_TLS_HANDSHAKE_BYTES);
         let server = rustls::ServerConnection::new(config).map_err(io::Error::other)?;
-        let mut tls = rustls::Connection::from(server);
+        Self::establish(server.into(), socket, budget).await
+    }
+
+    pub async fn connect(
+        (config, name): (Arc<rustls::ClientConfig>, ServerName<'static>),
+        socket: &TcpStream,
+        budget: &MemoryBudget,
+    ) -> io::Result<Self> {
+        let client = rustls::ClientConnection::new(config, name).map_err(io::Error::other)?;
+        Self::establish(client.into(), socket, budget).await
+    }
+
+    async fn establish(
+        mut tls: rustls::Connection,
+        socket: &TcpStream,
+        budget: &MemoryBudget,
+    ) -> io::Result<Self> {
+        let mut reservation = budget.reserve(limits::EDGE_TLS_HANDSHAKE_BYTES);
         handshake(&mut tls, socket).await?;
         reservation.resize(0);
         let buffered = BufferedBytes { unsent: 0, unread: 0, reservation };
         Ok(Self { connection: RefCell::new(tls), buffered: RefCell::new(buffered) })
+    }
+
+    pub fn peer_certificates(&self) -> Vec<CertificateDer<'static>> {
+        self.connection.borrow().peer_certificates().unwrap_or_default().to_vec()
+    }
+
+    /// The error that has ended the connection, such as the peer's alert. In TLS 1.3, a server
+    /// refuses a client's certificate only after the handshake.
+    pub fn failure(&self) -> Option<io::Error> {
+        self.connection.borrow_mut().process_new_packets().err().map(invalid_data)
+    }
+
+    /// Waits for plaintext, and returns some without consuming it. It is empty at the end.
+    pub async fn peek(&self, socket: &TcpStream) -> io::Result<Vec<u8>> {
+        loop {
+            match self.connection.borrow_mut().reader().fill_buf() {
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+                read => return read.map(<[u8]>::to_vec),
+            }
+            let read = || self.connection.borrow_mut().read_tls(&mut TryIo(socket));
+            socket.async_io(Interest::READABLE, read).await?;
+            self.failure().map_or(Ok(()), Err)?;
+        }
     }
 
     /// Encrypts and sends all of `bytes`. If the future is cancelled, what it has taken from
@@ -189,9 +229,9 @@ impl ClientTls {
     }
 }
 
-impl fmt::Debug for ClientTls {
+impl fmt::Debug for SocketTls {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("ClientTls")
+        f.write_str("SocketTls")
     }
 }
 
@@ -199,7 +239,7 @@ impl fmt::Debug for ClientTls {
 #[derive(Debug)]
 pub struct PlainReader<'a, S> {
     pub socket: S,
-    pub tls: Option<&'a ClientTls>,
+    pub tls: Option<&'a SocketTls>,
 }
 
 impl<S: AsyncRead + Unpin> AsyncRead for PlainReader<'_, S> {

@@ -22,6 +22,7 @@ pub(crate) struct ProxyRequest<'a, C> {
     pub(super) upgraded_bytes: u64,
     /// Whether the connection was upgraded, for example to WebSocket.
     pub(super) is_upgraded: bool,
+    pub(crate) body_bytes_max: u64,
 }
 
 impl<'a, C: ChunkSource> ProxyRequest<'a, C> {
@@ -34,6 +35,7 @@ impl<'a, C: ChunkSource> ProxyRequest<'a, C> {
             replay: ReplayBuffer::default(),
             upgraded_bytes: 0,
             is_upgraded: false,
+            body_bytes_max: u64::MAX,
         }
     }
 
@@ -53,12 +55,26 @@ impl<'a, C: ChunkSource> ProxyRequest<'a, C> {
 
     /// Whether `source` is positioned at the next request.
     pub(crate) fn is_consumed(&self) -> bool {
-        self.body.is_complete() && !self.is_upgraded
+        self.body.is_complete()
+            && !self.is_upgraded
+            && self.body.content_bytes() <= self.body_bytes_max
     }
 
     /// The body, if it is complete and buffered.
     pub(crate) fn buffered_body(&self) -> Option<&[Bytes]> {
         self.replay.chunks().filter(|_| self.can_replay() && self.is_consumed())
+    }
+
+    /// Reads the whole body ahead of the first attempt, and returns it as it was framed.
+    pub(crate) async fn read_ahead(&mut self) -> Result<Bytes, CodecError> {
+        let mut inbox = Chunks::default();
+        while !self.body.is_complete() && self.can_replay() {
+            if !matches!(self.source.read(&mut inbox).await, Ok(true)) {
+                return Err(CodecError::Truncated);
+            }
+            self.decode(&mut inbox, &mut Chunks::default())?;
+        }
+        Ok(self.buffered_body().ok_or(CodecError::BodyTooLarge)?.concat().into())
     }
 
     /// Body bytes read so far.
@@ -111,6 +127,9 @@ impl<'a, C: ChunkSource> ProxyRequest<'a, C> {
         while let Some(mut chunk) = inbox.pop() {
             let mut decoded = Chunks::default();
             self.body.decode(&mut chunk, &mut decoded)?;
+            if self.body.content_bytes() > self.body_bytes_max {
+                return Err(CodecError::BodyTooLarge);
+            }
             while let Some(piece) = decoded.pop() {
                 self.replay.record(&piece);
                 out.push(piece);

@@ -15,7 +15,7 @@ use rialto_gateway_http::http2::session::Http2Session;
 use rialto_gateway_io::memory::{MemoryBudget, Reservation};
 use rialto_gateway_io::scratch::ScratchBuffer;
 use rialto_gateway_io::socket::poll_send_slices;
-use rialto_gateway_io::socket::tls::{ClientTls, PlainReader};
+use rialto_gateway_io::socket::tls::{PlainReader, SocketTls};
 use socket2::SockRef;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -29,8 +29,7 @@ pub(super) struct Http2Socket {
     pub(super) session: SharedSession,
     /// The pool of upstream connections also reads the socket's statistics.
     pub(super) stream: Rc<RefCell<TcpStream>>,
-    /// Set if an edge terminates the client's TLS.
-    tls: Option<Rc<ClientTls>>,
+    tls: Option<Rc<SocketTls>>,
     is_blocked: bool,
     reservation: Reservation,
 }
@@ -51,7 +50,7 @@ pub(super) enum ConnectionEnd {
 impl Http2Socket {
     pub(super) fn new(
         stream: TcpStream,
-        tls: Option<Rc<ClientTls>>,
+        tls: Option<Rc<SocketTls>>,
         session: Http2Session,
         budget: &MemoryBudget,
     ) -> Self {

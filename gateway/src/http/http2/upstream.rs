@@ -7,6 +7,7 @@ use std::net::Shutdown;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
+use futures::FutureExt as _;
 use rialto_gateway_http::error::CodecError;
 use rialto_gateway_http::head::{Framing, RequestHead};
 use rialto_gateway_http::http2::encode;
@@ -25,6 +26,7 @@ use super::response::ResponseReader;
 use super::send_body::SendBody;
 use super::socket::{self, Http2Socket};
 use super::stream::{Http2Stream, SharedSession};
+use crate::call::dial::EndpointSocket;
 use crate::http::alarm::LazyAlarm;
 use crate::http::exchange::{self, ExchangeError, ExchangeOptions, ProxyRequest, Response};
 use crate::http::transport::{ChunkSink, ChunkSource};
@@ -42,6 +44,7 @@ pub(crate) struct StreamSlot {
 struct Http2ConnectionState {
     /// Requests in flight.
     active: Cell<usize>,
+    scheme: &'static str,
     session: SharedSession,
     budget: MemoryBudget,
 }
@@ -63,7 +66,7 @@ impl StreamSlot {
         let key = session.borrow_mut().open_stream(head.is_head_request());
         let Some(stream) = key.map(|key| Http2Stream::new(session, key)) else { return Ok(None) };
         let time_left = || Some(deadline?.saturating_duration_since(Instant::now()));
-        let encode = |out: &mut _| encode::request(head, &path, time_left, out);
+        let encode = |out: &mut _| encode::request(head, self.state.scheme, &path, time_left, out);
         stream.send_headers(head.framing() == Framing::None, encode).expect("the stream is new");
         Ok(Some(stream))
     }
@@ -179,15 +182,17 @@ impl Http2Pool {
     pub(crate) async fn dial(
         &self,
         key: UpstreamKey,
-        connect: impl Future<Output = io::Result<TcpStream>>,
+        connect: impl Future<Output = io::Result<EndpointSocket>>,
     ) -> io::Result<StreamSlot> {
         let dial = DialGuard(Rc::new(Semaphore::new(0)));
         self.dialing.borrow_mut().insert(key, Rc::clone(&dial.0));
-        let stream = connect.await?;
+        let EndpointSocket { stream, tls, watch } = connect.await?;
+        let scheme = if tls.is_some() { "https" } else { "http" };
         let session = Http2Session::new(PeerRole::Endpoint, self.config, &self.budget);
-        let socket = Http2Socket::new(stream, None, session, &self.budget);
+        let socket = Http2Socket::new(stream, tls, session, &self.budget);
         let state = Rc::new(Http2ConnectionState {
             active: Cell::new(0),
+            scheme,
             session: Rc::clone(&socket.session),
             budget: self.budget.clone(),
         });
@@ -199,7 +204,9 @@ impl Http2Pool {
             ack_monitor: AckTimer::default(),
         };
         let scratch = Rc::clone(&self.scratch);
-        tokio::task::spawn_local(drive(key, socket, state, self.config, scratch));
+        tokio::task::spawn_local(
+            drive(key, socket, state, self.config, scratch).map(|()| drop(watch)),
+        );
         let mut open = self.open.borrow_mut();
         let connections = open.entry(key).or_default();
         connections.retain(|connection| !(connection.is_retired() && connection.is_idle()));

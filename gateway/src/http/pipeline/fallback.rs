@@ -87,6 +87,7 @@ impl<R: ChunkSource, W: ChunkSink> OutboundRequest<'_, '_, '_, '_, R, W> {
             matched_headers: Vec::new(),
             response_headers: original.response_headers.as_deref().map(Cow::Borrowed),
             mirrors: Vec::new(),
+            authorization: None,
             ..*original
         };
         match request.run(flow, self.io).await {

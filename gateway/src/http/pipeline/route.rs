@@ -87,13 +87,14 @@ pub(super) fn modify_request(
 pub(crate) struct RouteResponse {
     pub(crate) status: u16,
     pub(crate) headers: Vec<HeaderField>,
+    pub(crate) body: Vec<u8>,
 }
 
 fn route_response(request: &Request<'_>, http: HttpRequest<'_>) -> Option<RouteResponse> {
     let Request { tables, downstream, head, route, .. } = *request;
     let ClientInfo { service, port, endpoint: None, .. } = downstream else { return None };
     if let Some(headers) = choose::preflight_headers(&tables.snapshot, service, port, http) {
-        return Some(RouteResponse { status: 204, headers });
+        return Some(RouteResponse::new(204, headers));
     }
     let changes = route.filter(RouteFilters::redirects)?;
     let host = String::from_utf8_lossy(head.host()?);
@@ -103,23 +104,28 @@ fn route_response(request: &Request<'_>, http: HttpRequest<'_>) -> Option<RouteR
 }
 
 impl RouteResponse {
+    pub(crate) fn new(status: u16, headers: Vec<HeaderField>) -> Self {
+        Self { status, headers, body: Vec::new() }
+    }
+
     /// A `Location` among the rule's `headers` wins.
     pub(crate) fn redirect(status: u16, location: String, mut headers: Vec<HeaderField>) -> Self {
         if !headers.iter().any(|field| field.name.eq_ignore_ascii_case("location")) {
             headers.insert(0, HeaderField { name: "location".into(), value: location });
         }
-        Self { status, headers }
+        Self::new(status, headers)
     }
 
-    pub(crate) fn encode(&self, connection: ClientConnection) -> Bytes {
-        // RFC 9110, section 8.6: 204 has no length.
-        let (phrase, length) = match self.status {
-            204 => ("No Content", ""),
-            300..=399 => ("Redirect", "content-length: 0\r\n"),
-            status => (reason_phrase(status), "content-length: 0\r\n"),
-        };
-        let closing = connection.header();
-        let headers = format_headers(&self.headers);
-        format!("HTTP/1.1 {} {phrase}\r\n{closing}{headers}{length}\r\n", self.status).into()
+    pub(crate) fn encode(&self, connection: ClientConnection, request: &RequestHead) -> Bytes {
+        let Self { status, body, .. } = self;
+        let phrase = if (300..400).contains(status) { "Redirect" } else { reason_phrase(*status) };
+        // RFC 9110, section 8.6.
+        let has_body = !matches!(status, 204 | 304);
+        let length =
+            if has_body { format!("content-length: {}\r\n", body.len()) } else { String::new() };
+        let (closing, headers) = (connection.header(), format_headers(&self.headers));
+        let head = format!("HTTP/1.1 {status} {phrase}\r\n{closing}{headers}{length}\r\n");
+        let body = if has_body && !request.is_head_request() { &body[..] } else { &[] };
+        [head.as_bytes(), body].concat().into()
     }
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use rialto_gateway_http::chunks::Chunks;
+use rialto_gateway_io::socket::tls::SocketTls;
 use rialto_gateway_io::socket::{AckTimer, TcpStats, set_incomplete};
 use socket2::SockRef;
 use tokio::io::{AsyncWriteExt, Interest};
@@ -19,12 +20,25 @@ use crate::http::transport::{ChunkSink, send_all};
 /// while the endpoint's host still responds.
 pub(super) struct EndpointSink<'a> {
     half: WriteHalf<'a>,
+    tls: Option<&'a SocketTls>,
     ack_timeout: Duration,
 }
 
 impl<'a> EndpointSink<'a> {
-    pub(super) fn new(half: WriteHalf<'a>, ack_timeout: Duration) -> Self {
-        Self { half, ack_timeout }
+    pub(super) fn new(
+        half: WriteHalf<'a>,
+        tls: Option<&'a SocketTls>,
+        ack_timeout: Duration,
+    ) -> Self {
+        Self { half, tls, ack_timeout }
+    }
+
+    /// Cancel safe.
+    async fn send(&self, chunks: &mut Chunks) -> io::Result<()> {
+        match self.tls {
+            None => send_all(self.half.as_ref(), chunks).await,
+            Some(tls) => tls.send_all(self.half.as_ref(), chunks).await,
+        }
     }
 
     /// The slow path, for a write that blocks.
@@ -37,7 +51,7 @@ impl<'a> EndpointSink<'a> {
         };
         unacked_for(self.half.as_ref());
         loop {
-            let written = timeout(self.ack_timeout / 2, send_all(self.half.as_ref(), chunks)).await;
+            let written = timeout(self.ack_timeout / 2, self.send(chunks)).await;
             let stream: &TcpStream = self.half.as_ref();
             match written {
                 Ok(written) if is_timeout_lifted => {
@@ -62,7 +76,7 @@ impl<'a> EndpointSink<'a> {
 
 impl ChunkSink for EndpointSink<'_> {
     async fn write(&mut self, chunks: &mut Chunks) -> io::Result<()> {
-        match send_all(self.half.as_ref(), chunks).now_or_never() {
+        match self.send(chunks).now_or_never() {
             Some(written) => written,
             None => self.write_blocked(chunks).await,
         }
@@ -75,6 +89,9 @@ impl ChunkSink for EndpointSink<'_> {
     fn finish(&mut self) {}
 
     async fn shutdown(&mut self) -> io::Result<()> {
+        if let Some(tls) = self.tls {
+            tls.close(self.half.as_ref()).await?;
+        }
         self.half.shutdown().await
     }
 

@@ -2,8 +2,9 @@ use bytes::Bytes;
 use rialto_gateway_http::chunks::Chunks;
 use rialto_gateway_http::head::RequestHead;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Notify;
+use tokio::time::timeout;
 
 use super::*;
 use crate::http::exchange::RequestLimits;
@@ -44,7 +45,7 @@ async fn an_idle_connection_is_only_for_its_own_caller() {
             &CallerInfo { identity, cluster: "east".parse().expect("a name"), address: None },
         )
     });
-    origins.checkin(own, TcpStream::connect(endpoint).await.expect("a connection"));
+    origins.checkin(own, dial(endpoint).await);
     assert_eq!(
         [other, own].map(|key| origins.checkout(key, Duration::MAX).is_some()),
         [false, true]
@@ -58,7 +59,7 @@ async fn an_idle_connection_is_closed_after_the_configured_time() {
         let mut config = config::HttpConfig::default();
         config.http1.endpoint_idle_time_max = idle_time_max;
         let origins = UpstreamPool::new(&config, MemoryBudget::default());
-        let stream = TcpStream::connect(address(&listener).endpoint).await.expect("a connection");
+        let stream = dial(address(&listener).endpoint).await;
         origins.checkin(address(&listener), stream);
         origins.close_expired();
         assert_eq!(origins.count.get(), kept, "{idle_time_max:?}");
@@ -87,7 +88,7 @@ async fn a_connection_with_unexpected_data_is_not_reused() {
         ask(&origins, address(&listener), GET).await.expect("a response");
         let idle = origins.checkout(address(&listener), limits::HTTP_UPSTREAM_IDLE).expect("kept");
         answered.notify_one();
-        idle.readable().await.expect("the bytes arrive");
+        idle.stream.readable().await.expect("the bytes arrive");
         origins.checkin(address(&listener), idle);
         let response = ask(&origins, address(&listener), GET).await.expect("a response");
         assert_eq!(response.body_bytes, 2);
@@ -188,7 +189,7 @@ async fn a_non_retryable_request_avoids_connections_that_may_be_about_to_close()
     let (origins, listener) = start().await;
     let endpoint = address(&listener);
     let connect_time_max = RequestLimits::default().connect_timeout;
-    let connection = origins.connect_new(endpoint, AppProtocol::Http, connect_time_max).await;
+    let connection = origins.connect_new(endpoint, None, AppProtocol::Http, connect_time_max).await;
     let _accepted = listener.accept().await.expect("a connection");
     origins.checkin(endpoint, stream_of(connection.expect("connected")));
     for idle in origins.idle.borrow_mut().values_mut().flatten() {
@@ -197,7 +198,8 @@ async fn a_non_retryable_request_avoids_connections_that_may_be_about_to_close()
     for (request, is_reused) in [(POST, false), (GET, true)] {
         let protocol = AppProtocol::Http;
         let request = parse(request);
-        let connection = origins.connect(endpoint, protocol, &request, connect_time_max).await;
+        let connection =
+            origins.connect(endpoint, None, protocol, &request, connect_time_max).await;
         let connection = connection.expect("connected");
         assert_eq!(connection.is_reused, is_reused, "{}", request.method());
     }
@@ -209,7 +211,8 @@ async fn idle_connections_are_limited_per_endpoint() {
     let endpoint = address(&listener);
     for _ in 0..limits::HTTP_UPSTREAM_IDLE_PER_ENDPOINT_MAX + 1 {
         let connect_time_max = RequestLimits::default().connect_timeout;
-        let connection = origins.connect_new(endpoint, AppProtocol::Http, connect_time_max).await;
+        let connection =
+            origins.connect_new(endpoint, None, AppProtocol::Http, connect_time_max).await;
         let (accepted, _) = listener.accept().await.expect("a connection");
         origins.checkin(endpoint, stream_of(connection.expect("connected")));
         drop(accepted);
@@ -233,7 +236,7 @@ async fn read_head(stream: &mut TcpStream) {
     }
 }
 
-fn stream_of(connection: UpstreamConnection) -> TcpStream {
+fn stream_of(connection: UpstreamConnection) -> EndpointSocket {
     match connection.transport {
         UpstreamTransport::Http1(stream) => stream,
         UpstreamTransport::Http2(_) => panic!("HTTP/1.1 was asked for"),
@@ -255,7 +258,8 @@ async fn ask(
     let mut nothing = Nothing;
     let mut request = ProxyRequest::new(&mut nothing, head.framing());
     let connect_time_max = options.request.limits.connect_timeout;
-    let connection = origins.connect(endpoint, AppProtocol::Http, &head, connect_time_max).await;
+    let connection =
+        origins.connect(endpoint, None, AppProtocol::Http, &head, connect_time_max).await;
     let connection = connection.expect("somebody listens");
     let client = &mut Nowhere;
     let scratch = &ScratchBuffer::default();
@@ -292,4 +296,9 @@ impl ChunkSink for Nowhere {
     fn is_closed(&mut self) -> bool {
         false
     }
+}
+
+async fn dial(address: SocketAddr) -> EndpointSocket {
+    let socket = EndpointSocket::dial(address, None, AppProtocol::Http, Duration::MAX);
+    socket.await.expect("a connection")
 }

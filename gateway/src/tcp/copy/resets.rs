@@ -12,7 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use rialto_gateway_io::scratch::ScratchBuffer;
 use rialto_gateway_io::socket::UrgentSafeReader;
-use rialto_gateway_io::socket::tls::{ClientTls, PlainReader};
+use rialto_gateway_io::socket::tls::{PlainReader, SocketTls};
 use rialto_gateway_tunnel::{RecvStream, StreamError, TunnelConnection};
 use tokio::io::{AsyncWriteExt, Interest};
 use tokio::net::TcpStream;
@@ -28,8 +28,7 @@ pub(super) type WrapError = fn(io::Error) -> TcpRelayError;
 /// The state of one socket that both directions of a relay share.
 pub(super) struct RelaySocket<'a> {
     pub(super) wrap_error: WrapError,
-    /// Set if an edge terminates the socket's TLS.
-    pub(super) tls: Option<&'a ClientTls>,
+    pub(super) tls: Option<&'a SocketTls>,
     /// How long its data may take to reach the other end.
     delivery_time: Duration,
     last_read: Cell<Option<Instant>>,
@@ -41,7 +40,7 @@ impl<'a> RelaySocket<'a> {
     /// `round_trip` is the round-trip time to the other end of the relay.
     pub(super) fn new(
         wrap_error: WrapError,
-        tls: Option<&'a ClientTls>,
+        tls: Option<&'a SocketTls>,
         round_trip: Duration,
     ) -> Self {
         let delivery_time =

@@ -180,7 +180,7 @@ pub(crate) fn check_mutable_header(field: &str, name: &str) -> Result<(), FieldE
     Ok(())
 }
 
-pub(super) fn check_header_name(field: &str, name: &str) -> Result<(), FieldError> {
+pub(crate) fn check_header_name(field: &str, name: &str) -> Result<(), FieldError> {
     if !is_token(name) {
         return invalid(field, format!("`{name}` is not a valid header name"));
     }

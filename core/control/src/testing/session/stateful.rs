@@ -38,7 +38,15 @@ impl StateFixture {
             json!({"fromCluster": cluster, "service": words[2], "endpoint": words.get(3)});
         let request: ExplainRequest = serde_json::from_value(request).expect("a request");
         let (services, callers, usage) = <(_, Arc<_>, _)>::default();
-        let table = &LocalTable { cluster, epoch: 1, revision: 1, services, callers, usage };
+        let table = &LocalTable {
+            tls: Default::default(),
+            cluster,
+            epoch: 1,
+            revision: 1,
+            services,
+            callers,
+            usage,
+        };
         let view = LocalView { table, health: &Default::default() };
         let explained = explain(snapshot, Some(view), &request, (World::new().now, self.now), 0);
         let steps = explained.steps.iter().map(|it| format!("{:8} {}\n", it.stage, it.text));

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use rialto_types::edge::{
-    BackendTarget, Condition, ConditionKind, EdgeBackend, EdgeMirror, EdgeRoute, EdgeRouteRule,
-    EdgeRule, MULTICLUSTER_GROUP, ObjectRef, Reason, RouteKind,
+    Authorizer, BackendTarget, Condition, ConditionKind, EdgeBackend, EdgeMirror, EdgeRoute,
+    EdgeRouteRule, EdgeRule, MULTICLUSTER_GROUP, ObjectRef, Reason, RouteKind, RuleGuards,
 };
 use rialto_types::id::ServiceName;
 use rialto_types::resource::route::HttpRule;
 use rialto_types::resource::service::{AppProtocol, ServicePort, Transport};
+use rialto_types::resource::validate::FieldError;
 use rialto_types::snapshot::RouteRule;
 
 use super::grants::{CrossReference, Grants};
@@ -62,15 +63,22 @@ impl Resolver<'_> {
     fn compile_rule(&mut self, number: usize, rule: &EdgeRouteRule) -> Vec<EdgeRule> {
         let source = format!("{} rule {number}", self.route.key());
         let base = RouteRule { source, ..RouteRule::default() };
-        if let Some(filter) = &rule.unresolved_filter {
-            // The filter may be what protects the backend, so its requests fail.
-            let reason = format!("Rialto has no filter {filter}; remove it");
-            self.report(Reason::InvalidKind, &format!("spec.rules[{number}].filters"), &reason);
-            let target = BackendTarget::Invalid { reason };
-            let backends = [EdgeBackend { target, weight: 1, filters: Vec::new() }];
-            let http = HttpRule { matches: rule.http.matches.clone(), ..HttpRule::default() };
-            return with_targets(rule_per_match(&http, base), &backends, &[]);
-        }
+        let guards = match self.guards(number, rule) {
+            Ok(guards) => guards,
+            // It may be what protects the backend, so the rule keeps its calls and fails them.
+            Err(FieldError { field, reason }) => {
+                self.report(Reason::InvalidKind, &field, &reason);
+                let target = BackendTarget::Invalid { reason };
+                let backends = [EdgeBackend { target, weight: 1, filters: Vec::new() }];
+                let http = HttpRule { matches: rule.http.matches.clone(), ..HttpRule::default() };
+                return with_targets(
+                    self.split(&http, base),
+                    &backends,
+                    &[],
+                    &RuleGuards::default(),
+                );
+            }
+        };
         let mut backends = Vec::new();
         for (at, backend) in rule.backends.iter().enumerate() {
             let field = format!("spec.rules[{number}].backendRefs[{at}]");
@@ -86,13 +94,34 @@ impl Resolver<'_> {
             mirrors
                 .push(EdgeMirror { target: self.target(&field, reference), share: mirror.share() });
         }
-        let is_http = self.route.kind.is_http();
-        let rules = if is_http { rule_per_match(&rule.http, base) } else { vec![base] };
-        with_targets(rules, &backends, &mirrors)
+        with_targets(self.split(&rule.http, base), &backends, &mirrors, &guards)
+    }
+
+    fn split(&self, http: &HttpRule, base: RouteRule) -> Vec<RouteRule> {
+        if self.route.kind.is_http() { rule_per_match(http, base) } else { vec![base] }
+    }
+
+    fn guards(&mut self, number: usize, rule: &EdgeRouteRule) -> Result<RuleGuards, FieldError> {
+        let clients = self.route.client_rules()?;
+        let Some((reference, options)) = rule.authorizer.clone()? else {
+            return Ok(RuleGuards { clients, authorizer: None });
+        };
+        let field = format!("spec.rules[{number}].filters[].externalAuth.backendRef");
+        let kind = if options.is_grpc { RouteKind::Grpc } else { RouteKind::Http };
+        match self.try_target(&field, &reference, kind) {
+            Ok(target) => Ok(RuleGuards {
+                clients,
+                authorizer: Some(Arc::new(Authorizer { target, options })),
+            }),
+            Err((reason, message)) => {
+                self.report(reason, &field, &message);
+                Err(FieldError { field, reason: message })
+            }
+        }
     }
 
     fn target(&mut self, field: &str, reference: &ObjectRef) -> BackendTarget {
-        self.try_target(field, reference).unwrap_or_else(|(reason, message)| {
+        self.try_target(field, reference, self.route.kind).unwrap_or_else(|(reason, message)| {
             self.report(reason, field, &message);
             BackendTarget::Invalid { reason: message }
         })
@@ -102,6 +131,7 @@ impl Resolver<'_> {
         &mut self,
         field: &str,
         reference: &ObjectRef,
+        spoken: RouteKind,
     ) -> Result<BackendTarget, (Reason, String)> {
         let Self { route, inputs, grants, .. } = *self;
         let group = reference.group.as_str();
@@ -139,7 +169,7 @@ impl Resolver<'_> {
         }
         let found = find_port(inputs.services.get(&service), route.kind, port);
         let found = found.map_err(not_found)?;
-        let app_protocol = spoken_protocol(route.kind, found.app_protocol);
+        let app_protocol = spoken_protocol(spoken, found.app_protocol);
         self.local_ports.push((service.clone(), ServicePort { app_protocol, ..found.clone() }));
         Ok(BackendTarget::Local { service, port })
     }
@@ -168,9 +198,14 @@ fn with_targets(
     rules: Vec<RouteRule>,
     backends: &[EdgeBackend],
     mirrors: &[EdgeMirror],
+    guards: &RuleGuards,
 ) -> Vec<EdgeRule> {
-    let edge_rule =
-        |rule| EdgeRule { rule, backends: backends.to_vec(), mirrors: mirrors.to_vec() };
+    let edge_rule = |rule| EdgeRule {
+        rule,
+        backends: backends.to_vec(),
+        mirrors: mirrors.to_vec(),
+        guards: guards.clone(),
+    };
     rules.into_iter().map(edge_rule).collect()
 }
 

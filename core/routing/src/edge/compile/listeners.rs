@@ -1,14 +1,15 @@
 //! Checks a Gateway's listeners: protocol, kinds of route, certificates and conflicts.
 
 use rialto_types::edge::{
-    CertificateFiles, Condition, ConditionKind, GATEWAY_GROUP, Gateway, GatewaySpec, Listener,
-    ListenerProtocol, ListenerStatus, ObjectName, ObjectRef, Reason, RouteGroupKind, RouteKind,
-    TlsMode,
+    CertificateFiles, ClientValidation, Condition, ConditionKind, FrontendValidation,
+    GATEWAY_GROUP, Gateway, Listener, ListenerProtocol, ListenerStatus, ObjectName, ObjectRef,
+    Reason, RouteGroupKind, RouteKind, TlsMode, ValidationMode,
 };
 use rialto_types::id::Namespace;
 use rialto_types::resource::route::is_hostname_pattern;
 
 use super::grants::{CrossReference, Grants};
+use crate::edge::bundles::{self, BundleError};
 use crate::edge::hostname;
 use crate::edge::inputs::EdgeInputs;
 
@@ -23,6 +24,7 @@ pub(super) struct CheckedListener<'a> {
     pub(super) hostname: String,
     pub(super) kinds: Vec<RouteKind>,
     pub(super) certificates: Vec<CertificateFiles>,
+    pub(super) client_validation: Option<ClientValidation>,
     unsupported: Option<Finding>,
     conflict: Option<Finding>,
     unresolved: Option<Finding>,
@@ -40,9 +42,14 @@ pub(super) fn check<'a>(
     let namespace = &gateway.meta.name.namespace;
     let mut listeners = Vec::new();
     for listener in &spec.listeners {
-        let mut checked = CheckedListener::new(listener, namespace, spec);
+        let mut checked = CheckedListener::new(listener, namespace);
         checked.check_port(inputs.admin_port);
         checked.resolve_certificates(inputs, grants);
+        if let Some(validation) = spec.tls.validation(listener.port.get())
+            && checked.protocol.is_some_and(ListenerProtocol::terminates_tls)
+        {
+            checked.resolve_client_cas(validation, inputs, grants);
+        }
         checked.resolve_kinds();
         listeners.push(checked);
     }
@@ -55,7 +62,7 @@ pub(super) fn check<'a>(
 }
 
 impl<'a> CheckedListener<'a> {
-    fn new(spec: &'a Listener, namespace: &'a Namespace, gateway: &GatewaySpec) -> Self {
+    fn new(spec: &'a Listener, namespace: &'a Namespace) -> Self {
         let protocol = protocol_of(spec);
         let has_hostname = protocol.is_some_and(|it| it.is_http() || it.is_tls());
         let hostname = spec.hostname.as_deref().filter(|name| has_hostname && !name.is_empty());
@@ -66,8 +73,9 @@ impl<'a> CheckedListener<'a> {
             hostname: hostname.unwrap_or(hostname::ANY).to_ascii_lowercase(),
             kinds: Vec::new(),
             certificates: Vec::new(),
-            unsupported: unsupported(spec, hostname, gateway),
+            unsupported: unsupported(spec, hostname),
             conflict: None,
+            client_validation: None,
             unresolved: None,
             overlapping: None,
         }
@@ -109,6 +117,42 @@ impl<'a> CheckedListener<'a> {
                 }
             }
         }
+    }
+
+    fn resolve_client_cas(
+        &mut self,
+        validation: &FrontendValidation,
+        inputs: &EdgeInputs,
+        grants: &Grants<'_>,
+    ) {
+        let mut pem = String::new();
+        let mut problem = "`caCertificateRefs` is empty; name a ConfigMap".to_owned();
+        for reference in &validation.ca_certificate_refs {
+            let found = permitted(reference, "ConfigMap", self.namespace, grants).and_then(|_| {
+                bundles::find(reference, self.namespace, &inputs.bundles).map_err(|error| {
+                    match error {
+                        BundleError::Kind(_) => {
+                            (Reason::InvalidCACertificateKind, error.to_string())
+                        }
+                        BundleError::Unusable(_) => {
+                            (Reason::InvalidCACertificateRef, error.to_string())
+                        }
+                    }
+                })
+            });
+            match found {
+                Ok(bundle) => pem.push_str(bundle),
+                Err((reason, text)) => {
+                    problem = format!("`spec.tls.frontend`: {text}");
+                    self.unresolved.get_or_insert((reason, problem.clone()));
+                }
+            }
+        }
+        if pem.is_empty() {
+            self.unsupported.get_or_insert((Reason::NoValidCACertificate, problem));
+        }
+        let is_optional = validation.mode == ValidationMode::AllowInsecureFallback;
+        self.client_validation = Some(ClientValidation { bundle: pem.into(), is_optional });
     }
 
     fn resolve_kinds(&mut self) {
@@ -237,7 +281,7 @@ fn suitable_kinds(protocol: ListenerProtocol) -> &'static [RouteKind] {
     }
 }
 
-fn unsupported(spec: &Listener, hostname: Option<&str>, gateway: &GatewaySpec) -> Option<Finding> {
+fn unsupported(spec: &Listener, hostname: Option<&str>) -> Option<Finding> {
     let Some(protocol) = protocol_of(spec) else {
         let message = format!(
             "`protocol`: `{}` is not supported; use HTTP, HTTPS, TLS, TCP or UDP",
@@ -251,9 +295,6 @@ fn unsupported(spec: &Listener, hostname: Option<&str>, gateway: &GatewaySpec) -
         "`tls` needs the protocol HTTPS or TLS; change the protocol, or remove it"
     } else if protocol == ListenerProtocol::Https && is_passthrough(spec) {
         "`tls.mode`: an HTTPS listener terminates TLS; use the protocol TLS for passthrough"
-    } else if protocol.terminates_tls() && gateway.tls.contains_key("frontend") {
-        // Serving without the check would admit the clients that it is meant to keep out.
-        "`spec.tls.frontend`: an edge cannot verify client certificates; remove it"
     } else {
         return None;
     };
@@ -266,21 +307,49 @@ pub(super) fn certificate_refs(listener: &Listener) -> &[ObjectRef] {
     listener.tls.as_ref().filter(|_| terminates).map_or(&[], |tls| tls.certificate_refs.as_slice())
 }
 
+fn permitted(
+    reference: &ObjectRef,
+    default_kind: &str,
+    namespace: &Namespace,
+    grants: &Grants<'_>,
+) -> Result<ObjectName, Finding> {
+    let target = reference.target(namespace);
+    let permitted = grants.check(CrossReference {
+        from_kind: "Gateway",
+        from_namespace: namespace,
+        to_group: &reference.group,
+        to_kind: reference.kind.as_deref().unwrap_or(default_kind),
+        to: &target,
+    });
+    permitted.map_err(|error| (Reason::RefNotPermitted, error.to_string()))?;
+    Ok(target)
+}
+
+/// The certificate that the Gateway presents to backends, if it names one.
+pub(super) fn client_certificate(
+    gateway: &Gateway,
+    inputs: &EdgeInputs,
+    grants: &Grants<'_>,
+) -> Option<Result<CertificateFiles, Condition>> {
+    let reference = gateway.spec.as_ref().ok()?.tls.client_certificate()?;
+    let secret = permitted_secret(reference, &gateway.meta.name.namespace, grants);
+    Some(secret.and_then(|secret| certificate(&secret, inputs)).map_err(|(reason, text)| {
+        let reason = if reason == Reason::RefNotPermitted {
+            reason
+        } else {
+            Reason::InvalidClientCertificateRef
+        };
+        Condition::unmet(ConditionKind::ResolvedRefs, reason, format!("`spec.tls.backend`: {text}"))
+    }))
+}
+
 pub(super) fn permitted_secret(
     reference: &ObjectRef,
     namespace: &Namespace,
     grants: &Grants<'_>,
-) -> Result<ObjectName, (Reason, String)> {
-    let secret = reference.target(namespace);
+) -> Result<ObjectName, Finding> {
+    let secret = permitted(reference, "Secret", namespace, grants)?;
     let (group, kind) = (reference.group.as_str(), reference.kind.as_deref().unwrap_or("Secret"));
-    let permitted = grants.check(CrossReference {
-        from_kind: "Gateway",
-        from_namespace: namespace,
-        to_group: group,
-        to_kind: kind,
-        to: &secret,
-    });
-    permitted.map_err(|error| (Reason::RefNotPermitted, error.to_string()))?;
     if (group, kind) != ("", "Secret") {
         let message = format!("kind `{kind}` of group `{group}` is not supported; name a Secret");
         return Err((Reason::InvalidCertificateRef, message));

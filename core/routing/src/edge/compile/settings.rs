@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use rialto_types::edge::{
     ANNOTATION_PREFIX, Condition, ConditionKind, EdgeSettings, Gateway, GatewaySpec, ObjectName,
-    ObjectRef, Reason,
+    ObjectRef, Reason, SettingError,
 };
 use rialto_types::id::Namespace;
 
@@ -29,8 +29,31 @@ pub(super) fn resolve(gateway: &Gateway, inputs: &EdgeInputs) -> Result<EdgeSett
         let set = settings.set(name, value);
         set.map_err(|reason| invalid(format!("annotation `{key}`: {reason}")))?;
     }
-    settings.check().map_err(|error| invalid(error.to_string()))?;
+    settings
+        .check()
+        .and_then(|()| check_listeners(&settings, spec))
+        .map_err(|error| invalid(error.to_string()))?;
     Ok(settings)
+}
+
+/// A misspelt or renamed listener must not lose its rules unnoticed.
+pub(super) fn check_listeners(
+    settings: &EdgeSettings,
+    spec: &GatewaySpec,
+) -> Result<(), SettingError> {
+    let is_unknown = |name: &&String| spec.listeners.iter().all(|it| it.name != **name);
+    if let Some(name) = settings.listeners.keys().find(is_unknown) {
+        return Err(SettingError::NoListener(name.clone()));
+    }
+    // The header comes before anything that selects a listener.
+    let mut ports = BTreeMap::new();
+    for listener in spec.listeners.iter().filter(|it| it.protocol != "UDP") {
+        let expects = settings.expects_proxy_header(&listener.name);
+        if *ports.entry(listener.port).or_insert(expects) != expects {
+            return Err(SettingError::MixedPort(listener.port.get()));
+        }
+    }
+    Ok(())
 }
 
 fn check_supported(spec: &GatewaySpec) -> Result<(), Condition> {
@@ -45,10 +68,6 @@ fn check_supported(spec: &GatewaySpec) -> Result<(), Condition> {
              your load balancer for one in `spec.infrastructure.annotations`"
         );
         return Err(reject(Reason::UnsupportedAddress, message));
-    }
-    if spec.tls.contains_key("backend") {
-        let message = "`spec.tls.backend`: an edge does not use TLS towards backends; remove it";
-        return Err(reject(Reason::Invalid, message.into()));
     }
     Ok(())
 }

@@ -49,6 +49,7 @@ pub(super) fn build(
         listeners: compiled.into_iter().flatten().collect(),
         rules: rules.into_iter().map(|(rule, _)| Arc::clone(rule)).collect(),
         services,
+        client_certificate: None,
     }
 }
 
@@ -61,6 +62,7 @@ fn without_hosts(listener: &CheckedListener<'_>) -> Option<EdgeListener> {
         hostname: listener.hostname.clone(),
         certificates: listener.certificates.clone(),
         hosts: BTreeMap::new(),
+        client_validation: listener.client_validation.clone(),
     })
 }
 

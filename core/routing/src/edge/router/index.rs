@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::iter;
 use std::sync::Arc;
 
-use rialto_types::edge::{BackendTarget, EdgeBackend, EdgeMirror, EdgeRule};
+use rialto_types::edge::{BackendTarget, EdgeBackend, EdgeMirror, EdgeRule, RuleGuards};
 use rialto_types::id::ServiceName;
 use rialto_types::resource::route::{Fraction, HttpFilter, PathMatchKind, Patterns};
 use rialto_types::snapshot::{MirrorEntry, RouteRule};
@@ -15,6 +15,7 @@ use rialto_types::snapshot::{MirrorEntry, RouteRule};
 pub(super) struct PreparedRule {
     pub(super) rule: RouteRule,
     pub(super) backends: Vec<PreparedBackend>,
+    pub(super) guards: RuleGuards,
 }
 
 #[derive(Debug)]
@@ -55,7 +56,7 @@ impl PreparedRule {
                 .then(|| Box::new(with_filters(&rule, &backend.filters))),
         };
         let backends = compiled.backends.iter().map(backend).collect();
-        Self { rule, backends }
+        Self { rule, backends, guards: compiled.guards.clone() }
     }
 }
 

@@ -56,6 +56,7 @@ fn explain_path(snapshot: &Snapshot, port: u16, path: &str) -> Explanation {
         hostname: None,
     };
     let table = LocalTable {
+        tls: Default::default(),
         cluster: east(),
         epoch: 1,
         revision: 1,

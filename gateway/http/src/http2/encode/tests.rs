@@ -56,6 +56,6 @@ fn sent(head: &'static str, left_ms: u64) -> String {
     let head = RequestHead::parse(head.into()).expect("a valid head");
     let mut block = Vec::new();
     let time_left = || Some(Duration::from_millis(left_ms));
-    request(&head, &path(&head).expect("short"), time_left, &mut block);
+    request(&head, "http", &path(&head).expect("short"), time_left, &mut block);
     to_text(&mut HpackDecoder::default(), &block).expect("HPACK")
 }

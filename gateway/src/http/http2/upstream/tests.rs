@@ -1,5 +1,6 @@
 use std::net::Ipv4Addr;
 
+use rialto_types::resource::service::AppProtocol;
 use socket2::{SockFilter, SockRef};
 use tokio::net::TcpListener;
 use tokio::task::LocalSet;
@@ -18,8 +19,12 @@ async fn requests_to_a_dead_host_fail_with_its_connection() {
     };
     let connections = Http2Pool::default();
     let key = UpstreamKey { endpoint, caller: 0, is_exclusive: false };
-    let client =
-        async { connections.dial(key, TcpStream::connect(endpoint)).await.expect("HTTP/2") };
+    let client = async {
+        connections
+            .dial(key, EndpointSocket::dial(endpoint, None, AppProtocol::Http2, Duration::MAX))
+            .await
+            .expect("HTTP/2")
+    };
     let test = async {
         let ((_server, kernel), slot) = tokio::join!(server, client);
         // From here on the server's kernel drops all packets of this connection and sends no

@@ -37,7 +37,7 @@ async fn an_upload_to_a_dead_host_fails() {
 
 fn sink(stream: &mut TcpStream) -> EndpointSink<'_> {
     SockRef::from(&*stream).set_tcp_user_timeout(Some(ACK_TIMEOUT)).expect("an option");
-    EndpointSink::new(stream.split().1, ACK_TIMEOUT)
+    EndpointSink::new(stream.split().1, None, ACK_TIMEOUT)
 }
 
 fn upload() -> Chunks {

@@ -39,6 +39,7 @@ struct Edge {
 impl Edge {
     fn new(session: &StateFixture, reader: Format) -> Self {
         let table = EdgeTable {
+            client_certificate: None,
             gateway: ObjectName { namespace: parse("shop"), name: "public".into() },
             settings: Default::default(),
             listeners: Vec::new(),

@@ -1,0 +1,90 @@
+//! Gateway API's `ExternalAuth` filter.
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::object::{ObjectRef, parse_field};
+use crate::limits;
+use crate::resource::route::{check_header_name, is_normalized_path};
+use crate::resource::validate::{FieldError, check_list, invalid};
+
+/// How to ask an authorizer.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+pub struct AuthorizerOptions {
+    pub is_grpc: bool,
+    /// Goes before the client's path. It has no trailing slash.
+    pub path_prefix: String,
+    /// The client's headers that the authorizer gets. For gRPC, empty means all.
+    pub request_headers: Vec<String>,
+    /// The headers of an HTTP authorizer that the service gets. Empty means all.
+    pub response_headers: Vec<String>,
+    /// 0 sends no body. Otherwise a request with a larger one is refused.
+    pub body_bytes_max: u16,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct ExternalAuth {
+    protocol: String,
+    backend_ref: ObjectRef,
+    http: Option<HttpAuth>,
+    grpc: Option<GrpcAuth>,
+    #[serde(default)]
+    forward_body: ForwardBody,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+struct HttpAuth {
+    path: String,
+    allowed_headers: Vec<String>,
+    allowed_response_headers: Vec<String>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+struct GrpcAuth {
+    allowed_headers: Vec<String>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+struct ForwardBody {
+    max_size: u16,
+}
+
+/// Parses a filter's `externalAuth`.
+pub(super) fn parse(
+    field: &str,
+    value: &Value,
+) -> Result<(ObjectRef, AuthorizerOptions), FieldError> {
+    let ExternalAuth { protocol, backend_ref, http, grpc, forward_body } =
+        parse_field(field, value)?;
+    if !matches!((protocol.as_str(), &http, &grpc), ("HTTP", _, None) | ("GRPC", None, _)) {
+        invalid(format!("{field}.protocol"), "must be `HTTP` with `http`, or `GRPC` with `grpc`")?;
+    }
+    let http = http.unwrap_or_default();
+    let options = AuthorizerOptions {
+        is_grpc: protocol == "GRPC",
+        path_prefix: http.path.trim_end_matches('/').into(),
+        request_headers: grpc.map_or(http.allowed_headers, |it| it.allowed_headers),
+        response_headers: http.allowed_response_headers,
+        body_bytes_max: forward_body.max_size,
+    };
+    let path = format!("{}/", options.path_prefix);
+    if !(path.starts_with('/')
+        && is_normalized_path(&path)
+        && path.bytes().all(|it| it.is_ascii_graphic()))
+    {
+        invalid(format!("{field}.http.path"), "is not a path such as `/check`")?;
+    }
+    for (name, headers) in [
+        ("allowedHeaders", &options.request_headers),
+        ("allowedResponseHeaders", &options.response_headers),
+    ] {
+        let field = format!("{field}.{}.{name}", protocol.to_lowercase());
+        check_list(&field, headers, limits::POLICY_RULES_MAX, |it, at| check_header_name(at, it))?;
+    }
+    Ok((backend_ref, options))
+}

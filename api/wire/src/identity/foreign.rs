@@ -1,0 +1,181 @@
+//! Verifies certificates of CAs other than Rialto's: those of endpoints, and of an edge's clients.
+
+use std::fmt::Write as _;
+use std::sync::Arc;
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
+use rialto_types::edge::{ClientValidation, SubjectName};
+use rialto_types::limits::CA_BUNDLE_BYTES_MAX;
+use rialto_types::text::plain_pem;
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
+use rustls::crypto::WebPkiSupportedAlgorithms;
+use rustls::pki_types::pem::PemObject as _;
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
+use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
+use rustls::{
+    CertificateError, DigitallySignedStruct, DistinguishedName, Error, RootCertStore,
+    SignatureScheme,
+};
+use x509_parser::extensions::GeneralName;
+
+use super::{crypto, x509};
+use crate::digest::{hex, sha256};
+
+/// The certificates of a `ca.crt` and nothing else; `None` if it has none or is too large.
+pub fn clean_bundle(text: &str) -> Option<Arc<str>> {
+    let certificates = certificates(Some(text).filter(|it| it.len() <= CA_BUNDLE_BYTES_MAX)?);
+    let pem = |der| {
+        let body = STANDARD.encode(der);
+        format!("-----BEGIN CERTIFICATE-----\n{body}\n-----END CERTIFICATE-----\n")
+    };
+    (!roots(&certificates).is_empty())
+        .then(|| certificates.iter().map(pem).collect::<String>().into())
+}
+
+pub(crate) fn certificates(pem: &str) -> Vec<CertificateDer<'static>> {
+    CertificateDer::pem_slice_iter(&plain_pem(pem.as_bytes())).map_while(Result::ok).collect()
+}
+
+fn roots(certificates: &[CertificateDer<'static>]) -> RootCertStore {
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(certificates.iter().cloned());
+    roots
+}
+
+fn algorithms() -> &'static WebPkiSupportedAlgorithms {
+    &crypto::provider().signature_verification_algorithms
+}
+
+/// The methods that both kinds of verifier must have.
+macro_rules! verify_signatures {
+    ($($method:ident),+) => {
+        $(fn $method(
+            &self,
+            message: &[u8],
+            certificate: &CertificateDer<'_>,
+            signature: &DigitallySignedStruct,
+        ) -> Result<HandshakeSignatureValid, Error> {
+            rustls::crypto::$method(message, certificate, signature, algorithms())
+        })+
+
+        fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+            algorithms().supported_schemes()
+        }
+    };
+}
+
+/// Accepts a server by its CA and one of several names, whatever the SNI.
+#[derive(Debug)]
+pub(crate) struct EndpointVerifier {
+    trusted: Vec<CertificateDer<'static>>,
+    roots: RootCertStore,
+    names: Vec<SubjectName>,
+}
+
+impl EndpointVerifier {
+    pub(crate) fn new(trusted: Vec<CertificateDer<'static>>, names: Vec<SubjectName>) -> Self {
+        Self { roots: roots(&trusted), trusted, names }
+    }
+}
+
+impl ServerCertVerifier for EndpointVerifier {
+    fn verify_server_cert(
+        &self,
+        leaf: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        _: &ServerName<'_>,
+        _ocsp: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        let parsed = ParsedCertificate::try_from(leaf)?;
+        let decoded = x509::decode(leaf, |_| CertificateError::BadEncoding)?;
+        // `openssl req -x509` marks its certificate as a CA, which webpki refuses for a server.
+        if !(self.trusted.iter().any(|it| it == leaf) && decoded.validity().is_valid()) {
+            verify_server_cert_signed_by_trust_anchor(
+                &parsed,
+                &self.roots,
+                intermediates,
+                now,
+                algorithms().all,
+            )?;
+        }
+        let uris = x509::uri_names(&decoded).unwrap_or_default();
+        let has = |name: &SubjectName| match name {
+            SubjectName::Uri { uri } => uris.contains(&uri.as_str()),
+            SubjectName::Hostname { hostname } => {
+                // Only the same wildcard covers a label that nobody has.
+                let name = ServerName::try_from(hostname.replace('*', "rialto-any-label"));
+                name.is_ok_and(|name| verify_server_name(&parsed, &name).is_ok())
+            }
+        };
+        let verified = self.names.iter().any(has).then(ServerCertVerified::assertion);
+        verified.ok_or(CertificateError::NotValidForName.into())
+    }
+
+    verify_signatures!(verify_tls12_signature, verify_tls13_signature);
+}
+
+/// Verifies the clients of one listener.
+#[derive(Debug)]
+pub struct ClientVerifier {
+    strict: Arc<dyn ClientCertVerifier>,
+    is_optional: bool,
+}
+
+impl ClientVerifier {
+    /// `None` if the bundle has no certificate.
+    pub fn new(validation: &ClientValidation) -> Option<Self> {
+        let roots = Arc::new(roots(&certificates(&validation.bundle)));
+        let builder =
+            WebPkiClientVerifier::builder_with_provider(roots, crypto::provider().clone());
+        Some(Self { strict: builder.build().ok()?, is_optional: validation.is_optional })
+    }
+
+    /// The value of Envoy's `x-forwarded-client-cert`, if the chain is valid now.
+    pub fn describe(&self, chain: &[CertificateDer<'_>]) -> Option<String> {
+        const QUOTED: &AsciiSet = &CONTROLS.add(b'"').add(b'\\').add(b';');
+        const BARE: &AsciiSet = &QUOTED.add(b',').add(b'=').add(b' ');
+        let (leaf, intermediates) = chain.split_first()?;
+        self.strict.verify_client_cert(leaf, intermediates, UnixTime::now()).ok()?;
+        let decoded = x509::decode(leaf, drop).ok()?;
+        let subject = decoded.subject().to_string();
+        let (hash, subject) = (hex(&sha256(leaf)), utf8_percent_encode(&subject, QUOTED));
+        let mut value = format!("Hash={hash};Subject=\"{subject}\"");
+        let names = decoded.subject_alternative_name().ok()?;
+        for name in names.iter().flat_map(|it| &it.value.general_names) {
+            if let GeneralName::URI(text) | GeneralName::DNSName(text) = name {
+                let key = if matches!(name, GeneralName::URI(_)) { "URI" } else { "DNS" };
+                write!(value, ";{key}={}", utf8_percent_encode(text, BARE)).ok()?;
+            }
+        }
+        Some(value)
+    }
+}
+
+impl ClientCertVerifier for ClientVerifier {
+    fn client_auth_mandatory(&self) -> bool {
+        !self.is_optional
+    }
+
+    fn root_hint_subjects(&self) -> &[DistinguishedName] {
+        self.strict.root_hint_subjects()
+    }
+
+    fn verify_client_cert(
+        &self,
+        leaf: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        now: UnixTime,
+    ) -> Result<ClientCertVerified, Error> {
+        if self.is_optional {
+            return Ok(ClientCertVerified::assertion());
+        }
+        self.strict.verify_client_cert(leaf, intermediates, now)
+    }
+
+    verify_signatures!(verify_tls12_signature, verify_tls13_signature);
+}

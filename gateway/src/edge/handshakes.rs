@@ -1,0 +1,99 @@
+//! What listeners demand in a TLS handshake: a version, and a client certificate.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use rialto_types::edge::{ClientValidation, EdgeListener, EdgeTable};
+use rialto_wire::identity::crypto;
+use rialto_wire::identity::foreign::ClientVerifier;
+use rustls::ServerConfig;
+use rustls::pki_types::CertificateDer;
+use rustls::server::ResolvesServerCertUsingSni;
+
+/// Each set of demands has its own sessions and ticket keys, so that a client cannot resume its way
+/// from one listener into a stricter one.
+#[derive(Debug, Default)]
+pub(super) struct Handshakes(BTreeMap<Demands, Arc<Handshake>>);
+
+type Demands = (Option<ClientValidation>, bool);
+
+#[derive(Debug)]
+pub(super) struct Handshake {
+    /// It has no certificates.
+    pub(super) template: ServerConfig,
+    verifier: Option<Arc<ClientVerifier>>,
+}
+
+impl Handshakes {
+    /// Keeps the sessions of the demands that `before` has too.
+    pub(super) fn new(table: &EdgeTable, before: Option<&Self>) -> Self {
+        let mut all = BTreeMap::new();
+        for listener in table.listeners.iter().filter(|it| it.protocol.terminates_tls()) {
+            let demands = demands(table, listener);
+            let known = all.get(&demands).or_else(|| before?.0.get(&demands)).cloned();
+            let handshake = known.or_else(|| Handshake::new(&demands).map(Arc::new));
+            all.extend(handshake.map(|it| (demands, it)));
+        }
+        Self(all)
+    }
+
+    pub(super) fn of(&self, table: &EdgeTable, listener: &EdgeListener) -> Option<&Arc<Handshake>> {
+        self.0.get(&demands(table, listener))
+    }
+}
+
+fn demands(table: &EdgeTable, listener: &EdgeListener) -> Demands {
+    (listener.client_validation.clone(), table.settings.demands_tls13(&listener.name))
+}
+
+impl Handshake {
+    fn new((validation, is_tls13): &Demands) -> Option<Self> {
+        let versions =
+            if *is_tls13 { &[&rustls::version::TLS13] } else { rustls::DEFAULT_VERSIONS };
+        let builder = ServerConfig::builder_with_provider(Arc::clone(crypto::provider()));
+        let builder = builder.with_protocol_versions(versions).ok()?;
+        let (builder, verifier) = match validation {
+            Some(validation) => {
+                let verifier = Arc::new(ClientVerifier::new(validation)?);
+                (builder.with_client_cert_verifier(verifier.clone()), Some(verifier))
+            }
+            None => (builder.with_no_client_auth(), None),
+        };
+        let mut template = builder.with_cert_resolver(Arc::new(ResolvesServerCertUsingSni::new()));
+        template.ticketer = rustls::crypto::aws_lc_rs::Ticketer::new().ok()?;
+        Some(Self { template, verifier })
+    }
+}
+
+/// The chain that a client has presented. It is verified again when the listener's CAs change.
+#[derive(Debug, Default)]
+pub(super) struct ClientChain {
+    certificates: Vec<CertificateDer<'static>>,
+    verdict: RefCell<Option<Verdict>>,
+}
+
+#[derive(Debug)]
+struct Verdict {
+    verifier: Arc<ClientVerifier>,
+    description: Option<Rc<str>>,
+}
+
+impl ClientChain {
+    pub(super) fn new(certificates: Vec<CertificateDer<'static>>) -> Self {
+        Self { certificates, verdict: RefCell::default() }
+    }
+
+    /// The value of `x-forwarded-client-cert`, if the chain is valid.
+    pub(super) fn describe(&self, handshake: &Handshake) -> Option<Rc<str>> {
+        let verifier = handshake.verifier.as_ref()?;
+        let verdict = &mut *self.verdict.borrow_mut();
+        verdict.take_if(|it| !Arc::ptr_eq(&it.verifier, verifier));
+        let verify = || Verdict {
+            verifier: Arc::clone(verifier),
+            description: verifier.describe(&self.certificates).map(Rc::from),
+        };
+        verdict.get_or_insert_with(verify).description.clone()
+    }
+}

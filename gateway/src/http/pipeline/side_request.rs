@@ -1,0 +1,85 @@
+//! Requests that the gateway makes beside a client's own, as the same caller.
+
+use std::cell::OnceCell;
+use std::io;
+use std::pin::pin;
+use std::rc::Rc;
+
+use bytes::Bytes;
+use rialto_gateway_http::chunks::Chunks;
+use rialto_gateway_http::head::RequestHead;
+
+use super::route::headers_for_routes;
+use super::{ClientInfo, Outcome, Request, RequestIo};
+use crate::http::HttpContext;
+use crate::http::alarm::LazyAlarm;
+use crate::http::exchange::ProxyRequest;
+use crate::http::transport::{ChunkSink, ChunkSource};
+use crate::limits;
+use crate::observe::FlowInfo;
+use crate::shared::Tables;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum SidePurpose {
+    Mirror,
+    Authorization,
+}
+
+/// Sends a request to the service of `downstream`. Returns an authorizer's response too.
+pub(super) async fn send(
+    (http, tables): (&Rc<HttpContext>, &Rc<Tables>),
+    purpose: SidePurpose,
+    downstream: ClientInfo<'_>,
+    (head, body): (&RequestHead, Vec<Bytes>),
+) -> (Outcome, Bytes) {
+    let ClientInfo { address, opened, service, port, .. } = downstream;
+    let caller = http.shared.tables.unless_expired(tables.caller(address), opened);
+    let mut flow = FlowInfo::outbound(caller, address, service.clone(), port, rand::random());
+    let versions = OnceCell::new();
+    let mut side = Request::new(http, tables, downstream, head, &versions);
+    side.side = Some(purpose);
+    side.matched_headers = headers_for_routes(tables, downstream, head);
+    let timer = pin!(LazyAlarm::timer());
+    let mut body = BufferedBody(body.into_iter());
+    let request = &mut ProxyRequest::new(&mut body, head.framing());
+    let alarm = &mut LazyAlarm::new(timer);
+    let mut response = ResponseBuffer((purpose == SidePurpose::Authorization).then(Vec::new));
+    let io = &mut RequestIo { request, client: &mut response, alarm, pool: &mut None };
+    (side.send(&mut flow, io).await, response.0.unwrap_or_default().into())
+}
+
+struct BufferedBody(std::vec::IntoIter<Bytes>);
+
+impl ChunkSource for BufferedBody {
+    async fn read(&mut self, chunks: &mut Chunks) -> io::Result<bool> {
+        let next = self.0.next();
+        let is_open = next.is_some();
+        next.into_iter().for_each(|chunk| chunks.push(chunk));
+        Ok(is_open)
+    }
+
+    /// No data follows the body.
+    fn unread(&mut self, _: Bytes) {}
+}
+
+/// With `None`, the response is discarded.
+struct ResponseBuffer(Option<Vec<u8>>);
+
+impl ChunkSink for ResponseBuffer {
+    async fn write(&mut self, chunks: &mut Chunks) -> io::Result<()> {
+        if let Some(response) = &mut self.0 {
+            chunks.iter().for_each(|chunk| response.extend_from_slice(chunk));
+            if response.len() > limits::AUTHORIZER_RESPONSE_BYTES_MAX {
+                return Err(io::ErrorKind::FileTooLarge.into());
+            }
+        }
+        chunks.clear();
+        Ok(())
+    }
+
+    fn finish(&mut self) {}
+
+    fn is_closed(&mut self) -> bool {
+        false
+    }
+}
