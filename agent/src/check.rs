@@ -95,6 +95,7 @@ struct CheckEntry {
     running: Option<(u64, AbortHandle)>,
     /// Why the last failed probe failed.
     last_error: String,
+    reported_error: Option<String>,
     /// The load that the endpoint last reported.
     usage: EndpointUsage,
 }
@@ -130,6 +131,7 @@ impl Checker {
                 due: first,
                 running: None,
                 last_error: String::new(),
+                reported_error: None,
                 usage: EndpointUsage::default(),
             };
             self.due.insert((first, target.clone()));
@@ -200,7 +202,8 @@ impl Checker {
     /// Handles the check's pending events and reschedules it.
     fn process_events(&mut self, target: &CheckTarget) {
         let Some(entry) = self.entries.get_mut(target) else { return };
-        let mut has_changed = false;
+        let mut has_changed =
+            entry.reported_error.as_ref().is_some_and(|it| *it != entry.last_error);
         while let Some(event) = entry.check.poll_event() {
             match event {
                 check::HealthCheckEvent::Probe => {
@@ -229,9 +232,10 @@ impl Checker {
     }
 
     fn push_result(&mut self, target: &CheckTarget) {
-        let Some(entry) = self.entries.get(target) else { return };
+        let Some(entry) = self.entries.get_mut(target) else { return };
         let health = entry.check.health();
         let why = (health == EndpointHealth::Unhealthy).then(|| entry.last_error.clone());
+        entry.reported_error.clone_from(&why);
         let usage = entry.usage;
         self.changes.push_back(CheckResult { target: target.clone(), health, why, usage });
     }

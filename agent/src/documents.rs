@@ -14,7 +14,8 @@ use std::time::Instant;
 
 use crate::edge::backend_tls::TlsUpdate;
 use crate::limits;
-use rialto_types::edge::{CertificateFiles, TlsTable};
+use rialto_types::backend_tls::TlsTable;
+use rialto_types::edge::CertificateFiles;
 use rialto_types::error::Chain;
 use rialto_types::finding::Finding;
 use rialto_types::id::{InstanceId, ServiceName};

@@ -6,7 +6,8 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use rialto_types::edge::{CertificateFiles, EndpointTls, TlsTable};
+use rialto_types::backend_tls::{EndpointTls, TlsTable};
+use rialto_types::edge::CertificateFiles;
 use rialto_types::id::{InstanceId, Namespace, ResourceName, ServiceName};
 use rialto_types::local::LocalCaller;
 use rialto_types::report::{ReportedExport, VirtualIps};

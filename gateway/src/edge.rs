@@ -391,7 +391,7 @@ fn revocation(loss: RouteLoss) -> Revocation {
 /// The `reason` metric label for a request or connection that the router refuses.
 fn refusal_reason(error: &CallError) -> &'static str {
     const REASONS: [(Code, &str); 4] = [
-        (Code::AccessDenied, "client_address"),
+        (Code::ClientDenied, "client_address"),
         (Code::RouteUnmatched, "no_route"),
         (Code::RouteWithoutBackend, "invalid_backend"),
         (Code::Misdirected, "misdirected"),

@@ -107,3 +107,25 @@ def test_an_edge_presents_its_own_certificate_and_follows_its_renewal(site):
         return curl(f"{site.http}/a").body == "server.test CN=renewed"
 
     wait_for("the new certificate", is_renewed)
+
+
+def test_a_typo_fails_calls_unless_there_is_a_valid_policy_to_keep(site):
+    new, _ = export(site, "new", PLAIN)
+    expect(200, new)
+    demand_tls(site, "new", hostName="server.test")
+    wait_for("a failure", lambda: curl(new).status >= 500)
+    demand_tls(site, "kept")
+    kept, _ = export(site, "kept", HTTP1)
+    expect(200, kept)
+    demand_tls(site, "kept", hostName="server.test")
+    site.wait_for_finding("kept.yaml")
+    assert curl(kept).status == 200
+
+
+def test_a_health_check_reports_its_latest_reason(site):
+    demand_tls(site, "late")
+    export(site, "late", PLAIN + 1, check={"type": "tcp", "interval": "1s"})
+    describe = ["describe", "service", "tests/late"]
+    wait_for("a refusal", lambda: "refused" in site.federation.rialto(*describe))
+    site.nginx(PLAIN + 1, "", "return 200;")
+    wait_for("the new reason", lambda: "speak" in site.federation.rialto(*describe))

@@ -44,7 +44,8 @@ def site(tmp_path_factory):
             HTTP_AUTHORIZER,
             "",
             'location / { if ($http_authorization = good) { add_header x-user "$request_uri";'
-            " return 200; } if ($http_authorization = nameless) { return 200; }"
+            " add_header set-cookie id=new; return 200; }"
+            " if ($http_authorization = nameless) { return 200; }"
             ' if ($http_authorization = crash) { return 500; } return 401 "sign in"; }',
         )
         method = grpc.unary_unary_rpc_method_handler(
@@ -126,6 +127,10 @@ def test_only_a_verified_client_certificate_is_forwarded(site):
     assert [curl(url, *it).status for it in (forged, stranger)] == [0, 0]
     url = demand("optional", "ca", "AllowInsecureFallback")
     assert [expect(200, url, *it) for it in (alice, forged, stranger)] == [described, "", ""]
+    site.issue("other-ca", None, "bob/O=a,CN=admin")
+    certificate, key = site.files("other-ca")
+    url = demand("self-signed", "other-ca", "AllowValidOnly")
+    assert expect(200, url, "-E", certificate, "--key", key).endswith('"O=a%2CCN%3Dadmin,CN=bob"')
     expect(0, demand("missing", "missing", "AllowValidOnly"), *alice)
 
 
@@ -144,6 +149,7 @@ def test_an_http_authorizer_decides_and_names_the_user(site, version):
     site.serve([authorized("a", "http", HTTP_AUTHORIZER, http=http)])
     url = f"{site.https}/a?b"
     assert expect(200, url, version, *token("good")) == "/check/a?b"
+    assert "set-cookie: id=new" in curl(url, version, "-i", *token("good")).body
     assert curl(url, version, *token("nameless")) == (200, "")
     assert curl(url, version, *token("bad")) == (401, "sign in")
     assert curl(url, version, *token("crash")).status == 403
@@ -167,7 +173,7 @@ def test_a_grpc_authorizer_sees_the_client_and_the_body(site, tmp_path, version)
 
 def test_an_authorizer_that_is_down_or_missing_denies(site):
     site.serve([authorized(it, it, NOBODY) for it in ("down", "missing")])
-    expect(403, f"{site.http}/down", *token("good"))
+    assert "RIA2019" in expect(403, f"{site.http}/down", *token("good"))
     expect(500, f"{site.http}/missing", *token("good"))
     site.wait_for_finding("the authorizer tests/down")
 

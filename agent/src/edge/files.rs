@@ -118,7 +118,9 @@ impl Directory {
             let file = self.files.entry(path.clone()).or_default();
             let Some(text) = file.watch.read_if_changed(&path) else { continue };
             let parsed = text.map_err(|error| error.to_string()).and_then(|text| {
-                document::parse(&text).map_err(|it| format!("{}: {}", path.display(), Chain(&it)))
+                document::parse(&text)
+                    .and_then(|objects| document::replace(&file.objects, objects))
+                    .map_err(|it| format!("{}: {}", path.display(), Chain(&it)))
             });
             is_changed |= parsed.is_ok() || parsed.as_ref().err() != file.error.as_ref();
             match parsed {

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rialto_routing::edge::EdgeCompilation;
-use rialto_types::edge::{Condition, ConditionKind, ObjectName};
+use rialto_types::edge::{Condition, ConditionKind, ObjectName, Reason};
 use rialto_types::finding::{Finding, FindingLevel, FindingOwner};
 use rialto_types::id::GatewayName;
 use tokio::sync::watch;
@@ -54,7 +54,9 @@ pub(crate) fn problem(
         | ConditionKind::OverlappingTLSConfig
         | ConditionKind::InsecureFrontendValidationMode => false,
     })?;
-    let level = if is_served { FindingLevel::Warning } else { FindingLevel::Failed };
+    // The rejected settings may be restrictions.
+    let is_harmless = is_served && *reason != Reason::InvalidParameters;
+    let level = if is_harmless { FindingLevel::Warning } else { FindingLevel::Failed };
     let text = format!("{}: {message}", reason.as_str());
     let owner = FindingOwner::Namespace(object.namespace.clone());
     Some(Finding::new(&about.to_string(), level, text).with_owner(owner))

@@ -7,7 +7,6 @@
 //!
 //! None of it leaves the cluster or enters the replicated state.
 
-mod backend_tls;
 mod explain;
 mod external_auth;
 mod gateway;
@@ -17,22 +16,17 @@ mod settings;
 mod status;
 mod table;
 
-pub use backend_tls::{
-    BackendTlsPolicy, BackendValidation, EndpointTls, SubjectName, TlsPort, TlsTable, TlsTarget,
-    Trust,
-};
 pub use explain::{EdgeExplainRequest, EdgeExplanation};
-pub use external_auth::AuthorizerOptions;
 pub use gateway::{
     AllowedNamespaces, AllowedRoutes, FrontendValidation, Gateway, GatewaySpec, GatewayTls,
     Infrastructure, LabelRequirement, LabelSelector, Listener, ListenerTls, NamespacesFrom,
     RouteGroupKind, SelectorOperator, TlsMode, ValidationMode,
 };
-pub(crate) use object::is_default;
 pub use object::{
     GATEWAY_GROUP, GrantFrom, GrantTo, MULTICLUSTER_GROUP, ObjectMeta, ObjectName, ObjectRef,
     ReferenceGrant,
 };
+pub(crate) use object::{is_default, parse_field};
 pub use route::{EdgeBackendRef, EdgeRoute, EdgeRouteRule, GatewayParentRef, RouteKey, RouteKind};
 pub use settings::{ANNOTATION_PREFIX, ClientRules, EdgeSettings, ListenerSettings, SettingError};
 pub use status::{

@@ -75,6 +75,7 @@ codes! {
     FaultOnDemand = 2016, 503, retry, "the call failed because of fault injection";
     JwtRequired = 2017, 401, final, "the service needs a valid JSON Web Token";
     Misdirected = 2018, 421, retry, "the connection was opened for another host";
+    ClientDenied = 2019, 403, final, "the edge does not admit this client";
     IdentityRefused = 4001, 403, final, "the certificate does not prove the identity needed";
     CertificateRequestInvalid = 4002, 400, final, "the certificate request is not valid";
     Unauthenticated = 4003, 401, final, "a valid token is needed";

@@ -17,6 +17,8 @@
 //! - [`duration`]: durations as text; [`text`]: decoding text files that users write
 
 pub mod api;
+pub mod authorizer;
+pub mod backend_tls;
 pub mod duration;
 pub mod edge;
 pub mod error;

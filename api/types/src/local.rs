@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::edge::{TlsTable, is_default};
+use crate::backend_tls::TlsTable;
+use crate::edge::is_default;
 use crate::format::Format;
 use crate::id::{AccountName, ClusterName, Namespace, ResourceName, ServiceName};
 use crate::resource::service::Transport;

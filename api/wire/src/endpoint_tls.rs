@@ -6,7 +6,8 @@ use std::net::SocketAddr;
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
-use rialto_types::edge::{CertificateFiles, EndpointTls, TlsTable, Trust};
+use rialto_types::backend_tls::{EndpointTls, TlsTable, Trust};
+use rialto_types::edge::CertificateFiles;
 use rialto_types::error::Chain;
 use rialto_types::finding::{Finding, FindingLevel, FindingOwner};
 use rustls::pki_types::{CertificateDer, ServerName};
@@ -82,7 +83,7 @@ impl EndpointConnector {
             let about = format!("BackendTLSPolicy {}", tls.policy);
             Some(
                 Finding::new(&about, FindingLevel::Failed, text.clone())
-                    .with_fix("compare the policy's `validation` with the endpoint's certificate")
+                    .with_fix("compare the policy and client certificate with the endpoint's TLS")
                     .with_owner(FindingOwner::Namespace(tls.policy.namespace.clone())),
             )
         });
@@ -140,8 +141,11 @@ impl EndpointConnector {
 
 /// Why a handshake has failed, in an operator's words.
 pub fn explain(error: &io::Error) -> String {
-    use rustls::CertificateError::{BadSignature, NotValidForName, UnknownIssuer};
-    use rustls::Error::{InvalidCertificate, InvalidMessage};
+    use rustls::AlertDescription::CertificateRequired;
+    use rustls::CertificateError::{
+        BadSignature, ExpiredContext, NotValidForName, NotValidYetContext, UnknownIssuer,
+    };
+    use rustls::Error::{AlertReceived, InvalidCertificate, InvalidMessage};
     match error.get_ref().and_then(|cause| cause.downcast_ref()) {
         Some(InvalidCertificate(UnknownIssuer | BadSignature)) => {
             "no CA of the policy has signed its certificate".into()
@@ -149,6 +153,11 @@ pub fn explain(error: &io::Error) -> String {
         Some(InvalidCertificate(NotValidForName)) => {
             "its certificate has none of the policy's names".into()
         }
+        Some(InvalidCertificate(ExpiredContext { .. })) => "its certificate has expired".into(),
+        Some(InvalidCertificate(NotValidYetContext { .. })) => {
+            "its certificate is not valid yet".into()
+        }
+        Some(AlertReceived(CertificateRequired)) => "it demands a client certificate".into(),
         Some(InvalidMessage(_)) => "it does not speak TLS".into(),
         Some(_) | None => error.to_string(),
     }

@@ -41,6 +41,7 @@ pub(crate) fn hint_for(code: Code) -> &'static str {
         Code::LimitReached => "wait as long as `Retry-After` says, or raise the limit it names",
         Code::FaultOnDemand => "`rialto fault NAMESPACE/SERVICE --stop` ends it at once",
         Code::JwtRequired => "send a current token of the AccessPolicy's issuer as a bearer token",
+        Code::ClientDenied => "`rialto explain --gateway` lists what a client must satisfy",
         Code::Misdirected => "open a connection whose TLS server name is the request's host",
         Code::IdentityRefused => "join again with a new token; clocks must agree",
         Code::CertificateRequestInvalid => "upgrade the component that sent the invalid request",

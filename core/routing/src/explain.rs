@@ -4,7 +4,7 @@ use std::convert::identity;
 use std::time::Instant;
 
 use rialto_types::api::{ExplainRequest, ExplainStep, Explanation};
-use rialto_types::edge::Trust;
+use rialto_types::backend_tls::Trust;
 use rialto_types::error::Code;
 use rialto_types::id::{ClusterName, ServiceName, Timestamp};
 use rialto_types::local::LocalTable;

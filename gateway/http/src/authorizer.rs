@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use bytes::{BufMut as _, Bytes, BytesMut};
 use rialto_routing::normalize::is_same_header;
-use rialto_types::edge::AuthorizerOptions;
+use rialto_types::authorizer::AuthorizerOptions;
 use rialto_types::resource::route::{HeaderField, HeaderModifier};
 
 use crate::body::{BodyDecoder, BodyOutput};
@@ -91,12 +91,17 @@ pub fn decision(
         (true, status) | (false, status @ (..200 | 500..)) => Err(ReplyError::Status(status)),
         (false, 200) => {
             let (remove, mut set) = (options.response_headers.clone(), headers()?);
+            // A sign-in proxy renews its session this way.
+            let add = set.extract_if(.., |it| it.name == "set-cookie").collect();
             // The type and encoding of the authorizer's own body say nothing about the client's.
             set.retain(|HeaderField { name, .. }| {
                 lists(&remove, name) || (remove.is_empty() && !name.starts_with("content-"))
             });
             let request = HeaderModifier { set, remove, add: Vec::new() };
-            Ok(Decision::Allow { request, response: HeaderModifier::default() })
+            Ok(Decision::Allow {
+                request,
+                response: HeaderModifier { add, ..HeaderModifier::default() },
+            })
         }
         (false, status) => Ok(Decision::Deny { status, headers: headers()?, body }),
     }

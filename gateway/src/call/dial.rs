@@ -1,4 +1,4 @@
-//! Opens a connection to a local endpoint, for the TCP and the HTTP proxy. Under a BackendTLSPolicy,
+//! Opens a connection to a local endpoint, for TCP and HTTP. Under a BackendTLSPolicy,
 //! there is either TLS or no connection.
 
 use std::io;
@@ -10,7 +10,8 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use rialto_gateway_io::socket::configure;
 use rialto_gateway_io::socket::tls::SocketTls;
-use rialto_types::edge::{CertificateFiles, EndpointTls};
+
+use rialto_types::backend_tls::{EndpointTls, TlsTable};
 use rialto_types::resource::service::AppProtocol;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -32,7 +33,7 @@ pub(crate) struct EndpointSocket {
 #[derive(Debug, Clone)]
 pub(crate) struct TlsDialer {
     pub(crate) policy: Arc<EndpointTls>,
-    pub(crate) certificate: Option<CertificateFiles>,
+    pub(crate) table: Arc<TlsTable>,
     metrics: Arc<Metrics>,
 }
 
@@ -53,8 +54,8 @@ impl TlsDialer {
         let table = &attempt.tables.local.tls;
         let policy =
             table.find(attempt.flow.as_call().operation.backend, attempt.port, is_http)?.clone();
-        let certificate = table.client_certificate.clone();
-        Some(Box::new(Self { policy, certificate, metrics: shared.metrics.clone() }))
+
+        Some(Box::new(Self { policy, table: table.clone(), metrics: shared.metrics.clone() }))
     }
 
     async fn handshake(&self, stream: &TcpStream, protocol: AppProtocol) -> io::Result<SocketTls> {
@@ -63,8 +64,11 @@ impl TlsDialer {
             AppProtocol::Http2 => "h2",
             AppProtocol::Tcp | AppProtocol::Udp | AppProtocol::Auto | AppProtocol::Detect => "",
         };
-        let prepared =
-            self.metrics.endpoint_tls.prepare(&self.policy, &self.certificate, offer).await?;
+        let prepared = self
+            .metrics
+            .endpoint_tls
+            .prepare(&self.policy, &self.table.client_certificate, offer)
+            .await?;
         let handshake = SocketTls::connect(prepared, stream, &self.metrics.memory);
         let late = || Err(io::Error::other("it does not finish the handshake"));
         timeout(limits::ENDPOINT_HANDSHAKE_TIME_MAX, handshake).await.unwrap_or_else(|_| late())
@@ -96,7 +100,7 @@ impl EndpointSocket {
         Ok(Self { stream, tls: Some(tls), watch: Some(Box::new(watch)) })
     }
 
-    /// Whether nothing has arrived: neither EOF nor unsolicited bytes. Session tickets do not count.
+    /// Whether nothing has arrived: neither EOF nor unsolicited bytes. TLS tickets do not count.
     pub(crate) fn is_quiet(&self) -> bool {
         match &self.tls {
             Some(tls) => {

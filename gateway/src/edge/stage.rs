@@ -2,6 +2,7 @@
 //! Gateway's rule. Its result is a request to one service, which continues like any other.
 
 use std::net::IpAddr;
+use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use rialto_routing::choose::{self, CallError, RouteFilters};
@@ -10,6 +11,7 @@ use rialto_routing::edge::{
 };
 use rialto_routing::explain::LocalView;
 use rialto_routing::failure::refusal::Rejection;
+use rialto_types::edge::Authorizer;
 use rialto_types::edge::ListenerProtocol;
 use rialto_types::error::Code;
 use rialto_types::resource::route::HeaderField;
@@ -18,7 +20,8 @@ use super::{EdgeClient, EdgeView, forwarded, refusal_reason, revocation};
 use crate::access_log::EdgeRecord;
 use crate::call::permit::{Grant, Revocation};
 use crate::http::pipeline::{
-    AUTHORIZER_FAILED, ClientInfo, Ended, Request, RequestAbort, RouteResponse, Stage, Step,
+    AUTHORIZER_FAILED, Authorization, ClientInfo, Ended, Request, RequestAbort, RouteResponse,
+    Stage, Step,
 };
 use crate::http::{CodecError, HttpVersion, LocalResponse, RequestHead, http_request};
 use crate::limits;
@@ -46,7 +49,7 @@ impl Stage for EdgeClient {
         check_hops(received)?;
         let certificate = self.certificate(view).map_err(|_| {
             let text = "the connection has no valid client certificate";
-            RequestAbort::Reset(Rejection::new(Code::AccessDenied, "client_certificate", text))
+            RequestAbort::Reset(Rejection::new(Code::ClientDenied, "client_certificate", text))
         })?;
         // Rules match on what the service will get, never on what a client has forged.
         record(flow).request_id = Some(request.edit_head(|head| {
@@ -63,7 +66,7 @@ impl Stage for EdgeClient {
         request.body_bytes_max = view.router.body_bytes_max(&decision);
         let RequestDecision { listener, rule, filters, rule_filters, timeout, action, guards } =
             decision;
-        request.authorization = guards.authorizer.as_deref().map(|authorizer| (authorizer, head));
+        request.authorization = guards.authorizer.as_deref().map(|it| authorization(it, head));
         // The port's protocol may have changed since the client connected.
         if listener.protocol.is_tls() != self.is_tls {
             return Err(refused(CallError::new(Code::Misdirected, "open a new connection")));
@@ -112,8 +115,7 @@ impl Stage for EdgeClient {
     fn on_end(&self, request: &Request<'_>, ended: &mut Ended<'_>) {
         if let Err(RequestAbort::Local(LocalResponse { reason: AUTHORIZER_FAILED, text, .. })) =
             ended.outcome
-            && let Some((service, _)) =
-                request.authorization.and_then(|(it, _)| it.target.in_view())
+            && let Some(service) = request.authorization.as_ref().map(|it| it.service.clone())
         {
             self.state.authorizer_failures.lock().insert(service, (Instant::now(), text.clone()));
         }
@@ -127,6 +129,11 @@ impl Stage for EdgeClient {
             *response = LocalResponse { headers, ..error_response(error) };
         }
     }
+}
+
+fn authorization<'a>(authorizer: &'a Authorizer, asked: &'a RequestHead) -> Rc<Authorization<'a>> {
+    let (service, port) = authorizer.target.in_view().expect("a table has only valid authorizers");
+    Rc::new(Authorization { service, port, options: &authorizer.options, asked })
 }
 
 fn check_hops(received: &RequestHead) -> Step {

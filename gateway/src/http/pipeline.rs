@@ -23,7 +23,7 @@ use rialto_gateway_http::head::RequestHead;
 use rialto_routing::admission::RateLimitCharge;
 use rialto_routing::choose::{self, HttpRequest, RouteFilters};
 use rialto_routing::failure::retry::{Retries, RetryKind};
-use rialto_types::edge::Authorizer;
+
 use rialto_types::id::{EndpointName, ServiceName};
 use rialto_types::resource::route::{HeaderModifier, HttpRetry, Scheme};
 use rialto_types::snapshot::MirrorEntry;
@@ -50,7 +50,7 @@ mod side_request;
 use attempt::OutboundRequest;
 pub(crate) use attempt::RequestAbort;
 pub(super) use attempt::RequestIo;
-pub(crate) use authorization::AUTHORIZER_FAILED;
+pub(crate) use authorization::{AUTHORIZER_FAILED, Authorization};
 pub(crate) use route::RouteResponse;
 pub(super) use route::default_host;
 use side_request::SidePurpose;
@@ -128,8 +128,8 @@ pub(crate) struct Request<'a> {
     pub(crate) downstream: ClientInfo<'a>,
     /// Set if the gateway makes the request itself. It then has no stages, upgrade or fallback.
     side: Option<SidePurpose>,
-    /// Whom to ask after the first stage, and about which head.
-    pub(crate) authorization: Option<(&'a Authorizer, &'a RequestHead)>,
+    /// Whom to ask after the first stage.
+    pub(crate) authorization: Option<Rc<Authorization<'a>>>,
     pub(crate) body_bytes_max: Option<u64>,
     pub(crate) received: &'a RequestHead,
     /// The head after all edits so far. Policies evaluate it, because the service gets it.

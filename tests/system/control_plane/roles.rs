@@ -82,6 +82,7 @@ getSession                                 .  .  .  .  .   .       .        .  .
 getSignInMethods                           x  x  x  x  x   x       x        x  x  x  x
 # This control plane has no identity provider.
 beginOidcSignIn finishOidcSignIn           .  .  .  .  .   .       .        .  .  .  .
+beginLogin confirmLogin                    .  .  .  .  .   .       .        .  .  .  .
 beginDeviceSignIn pollDeviceSignIn         .  .  .  .  .   .       .        .  .  .  .
 ";
 
@@ -93,6 +94,8 @@ const PUBLIC: &[&str] = &[
     "finishOidcSignIn",
     "beginDeviceSignIn",
     "pollDeviceSignIn",
+    "beginLogin",
+    "confirmLogin",
 ];
 
 /// These name both teams to an administrator, which shows that the search could find a leak.

@@ -15,7 +15,10 @@ fn every_referenced_document_exists() {
     for file in &files {
         for (number, line) in file.text.lines().enumerate() {
             let is_part = |c: char| c.is_ascii_alphanumeric() || "._-/".contains(c);
-            let words = line.split(|c: char| !is_part(c)).map(|word| word.trim_end_matches('.'));
+            let local = line.split([' ', '(']).filter(|word| !word.starts_with("https://"));
+            let words = local
+                .flat_map(|text| text.split(|c: char| !is_part(c)))
+                .map(|word| word.trim_end_matches('.'));
             let missing = words.filter(|word| {
                 let name = word.trim_start_matches(['.', '/']);
                 name.ends_with(".md") && name.len() > 3 && !is_there(name)

@@ -19,9 +19,14 @@ pub(crate) async fn run(path: PathBuf, sender: watch::Sender<TlsUpdate>) {
     loop {
         let is_known = sender.borrow().policies.is_some();
         if directory.refresh(path.clone()).await || !is_known {
+            let fix = if is_known {
+                "correct the file; its last valid policies stay in use"
+            } else {
+                "correct the file; until then, no change reaches gateways or edges"
+            };
             let finding = |error: &String| {
                 Finding::new("BackendTLSPolicies", FindingLevel::Failed, error.clone())
-                    .with_fix("correct the file; gateways keep their last valid configuration")
+                    .with_fix(fix)
             };
             let findings: Vec<Finding> = directory.errors().map(finding).collect();
             let policies = directory.objects().filter_map(|object| {

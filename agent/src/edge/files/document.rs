@@ -3,9 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use rialto_types::edge::{
-    BackendTlsPolicy, EdgeRoute, Gateway, ObjectMeta, ObjectName, ReferenceGrant, RouteKind,
-};
+use rialto_types::backend_tls::BackendTlsPolicy;
+use rialto_types::edge::{EdgeRoute, Gateway, ObjectMeta, ObjectName, ReferenceGrant, RouteKind};
 use rialto_types::id::{self, Namespace, Timestamp};
 use rialto_types::resource::validate::FieldError;
 use rialto_types::text;
@@ -52,7 +51,7 @@ pub(super) enum ObjectError {
     Kind,
     #[error("{}", UNUSABLE_NAME)]
     GatewayName,
-    #[error("`data`: `ca.crt` is not at most 64 KiB of certificates in PEM")]
+    #[error("`data`: `ca.crt` must hold certificates in PEM, at most 64 KiB")]
     Bundle,
     #[error(transparent)]
     NamespaceName(#[from] id::Error),
@@ -135,6 +134,19 @@ pub(super) fn parse(text: &str) -> Result<FileObjects, Error> {
     Ok(objects)
 }
 
+/// An invalid policy does not replace a valid one. A new one fails its targets' calls.
+pub(super) fn replace(before: &FileObjects, after: FileObjects) -> Result<FileObjects, Error> {
+    for (title, object) in &after {
+        if let (Some(FileObject::TlsPolicy(old)), FileObject::TlsPolicy(new)) =
+            (before.get(title), object)
+            && let (Ok(_), Err(error)) = (&old.validation, &new.validation)
+        {
+            return Err(Error::Object(title.clone(), error.clone().into()));
+        }
+    }
+    Ok(after)
+}
+
 fn parse_spec(kind: &str, meta: ObjectMeta, spec: &Value) -> Result<FileObject, ObjectError> {
     if kind == "ReferenceGrant" {
         let grant = ReferenceGrant::parse(meta.name.namespace, spec);
@@ -142,7 +154,7 @@ fn parse_spec(kind: &str, meta: ObjectMeta, spec: &Value) -> Result<FileObject, 
     }
     if kind == "BackendTLSPolicy" {
         let policy = BackendTlsPolicy::parse(meta, spec)?;
-        policy.validation.as_ref().map_err(Clone::clone)?;
+
         return Ok(FileObject::TlsPolicy(Arc::new(policy)));
     }
     if kind == "Gateway" {

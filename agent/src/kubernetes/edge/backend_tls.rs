@@ -5,9 +5,8 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use rialto_routing::edge::{CaBundles, TlsPolicies};
-use rialto_types::edge::{
-    BackendTlsPolicy, Condition, GATEWAY_GROUP, MULTICLUSTER_GROUP, ObjectName,
-};
+use rialto_types::backend_tls::BackendTlsPolicy;
+use rialto_types::edge::{Condition, GATEWAY_GROUP, MULTICLUSTER_GROUP, ObjectName};
 use rialto_types::finding::{Finding, FindingLevel};
 use rialto_wire::identity::{self, foreign};
 use serde::{Deserialize, Deserializer};

@@ -1,27 +1,13 @@
 //! Gateway API's `ExternalAuth` filter.
 
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::Value;
 
 use super::object::{ObjectRef, parse_field};
+use crate::authorizer::AuthorizerOptions;
 use crate::limits;
 use crate::resource::route::{check_header_name, is_normalized_path};
 use crate::resource::validate::{FieldError, check_list, invalid};
-
-/// How to ask an authorizer.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
-pub struct AuthorizerOptions {
-    pub is_grpc: bool,
-    /// Goes before the client's path. It has no trailing slash.
-    pub path_prefix: String,
-    /// The client's headers that the authorizer gets. For gRPC, empty means all.
-    pub request_headers: Vec<String>,
-    /// The headers of an HTTP authorizer that the service gets. Empty means all.
-    pub response_headers: Vec<String>,
-    /// 0 sends no body. Otherwise a request with a larger one is refused.
-    pub body_bytes_max: u16,
-}
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]

@@ -106,7 +106,7 @@ impl ReferenceGrant {
 }
 
 /// Parses the value of `field`; the error has the path of the field at fault.
-pub(super) fn parse_field<T: DeserializeOwned>(
+pub(crate) fn parse_field<T: DeserializeOwned>(
     field: &str,
     value: &Value,
 ) -> Result<T, FieldError> {

@@ -8,10 +8,11 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::external_auth::{self, AuthorizerOptions};
+use super::external_auth;
 use super::object::parse_field;
 use super::object::{GATEWAY_GROUP, MULTICLUSTER_GROUP, ObjectMeta, ObjectName, ObjectRef};
 use super::settings::{ANNOTATION_PREFIX, ClientRules};
+use crate::authorizer::AuthorizerOptions;
 use crate::id::Namespace;
 use crate::limits;
 use crate::resource::route::{

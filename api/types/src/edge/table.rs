@@ -7,9 +7,9 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::external_auth::AuthorizerOptions;
 use super::object::{ObjectName, is_default};
 use super::settings::{ClientRules, EdgeSettings};
+use crate::authorizer::AuthorizerOptions;
 use crate::format::Format;
 use crate::id::ServiceName;
 use crate::resource::route::{Fraction, HttpFilter};
@@ -37,7 +37,7 @@ pub struct EdgeTable {
 }
 
 impl EdgeTable {
-    /// For an edge of an earlier release, closes each listener and rule whose demands it would miss.
+    /// For an earlier release, closes each listener and rule whose demands it would miss.
     #[must_use]
     pub fn for_reader(mut self: Arc<Self>, reader: Format) -> Arc<Self> {
         if reader >= Format::NINTH {

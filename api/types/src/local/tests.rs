@@ -2,7 +2,8 @@ use proptest::collection::{btree_map, vec};
 use proptest::prelude::*;
 
 use super::*;
-use crate::edge::{ObjectName, TlsPort};
+use crate::backend_tls::TlsPort;
+use crate::edge::ObjectName;
 
 fn endpoint() -> impl Strategy<Value = LocalEndpoint> {
     (0..4_u8, 0..3_u16, any::<bool>()).prop_map(|(last, port, is_healthy)| LocalEndpoint {

@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
-use rialto_types::edge::{ClientValidation, SubjectName};
+use percent_encoding::{AsciiSet, CONTROLS, percent_encode, utf8_percent_encode};
+use rialto_types::backend_tls::SubjectName;
+use rialto_types::edge::ClientValidation;
 use rialto_types::limits::CA_BUNDLE_BYTES_MAX;
 use rialto_types::text::plain_pem;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -21,6 +22,7 @@ use rustls::{
     SignatureScheme,
 };
 use x509_parser::extensions::GeneralName;
+use x509_parser::objects::{oid_registry, oid2abbrev};
 
 use super::{crypto, x509};
 use crate::digest::{hex, sha256};
@@ -44,6 +46,12 @@ fn roots(certificates: &[CertificateDer<'static>]) -> RootCertStore {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(certificates.iter().cloned());
     roots
+}
+
+/// `openssl req -x509` marks its certificate as a CA, which webpki refuses for a peer.
+fn is_pinned(leaf: &CertificateDer<'_>, trusted: &[CertificateDer<'static>]) -> bool {
+    trusted.iter().any(|it| it == leaf)
+        && x509::decode(leaf, drop).is_ok_and(|it| it.validity().is_valid())
 }
 
 fn algorithms() -> &'static WebPkiSupportedAlgorithms {
@@ -93,8 +101,7 @@ impl ServerCertVerifier for EndpointVerifier {
     ) -> Result<ServerCertVerified, Error> {
         let parsed = ParsedCertificate::try_from(leaf)?;
         let decoded = x509::decode(leaf, |_| CertificateError::BadEncoding)?;
-        // `openssl req -x509` marks its certificate as a CA, which webpki refuses for a server.
-        if !(self.trusted.iter().any(|it| it == leaf) && decoded.validity().is_valid()) {
+        if !is_pinned(leaf, &self.trusted) {
             verify_server_cert_signed_by_trust_anchor(
                 &parsed,
                 &self.roots,
@@ -123,27 +130,38 @@ impl ServerCertVerifier for EndpointVerifier {
 #[derive(Debug)]
 pub struct ClientVerifier {
     strict: Arc<dyn ClientCertVerifier>,
+    trusted: Vec<CertificateDer<'static>>,
     is_optional: bool,
 }
 
 impl ClientVerifier {
     /// `None` if the bundle has no certificate.
     pub fn new(validation: &ClientValidation) -> Option<Self> {
-        let roots = Arc::new(roots(&certificates(&validation.bundle)));
+        let trusted = certificates(&validation.bundle);
+        let roots = Arc::new(roots(&trusted));
         let builder =
             WebPkiClientVerifier::builder_with_provider(roots, crypto::provider().clone());
-        Some(Self { strict: builder.build().ok()?, is_optional: validation.is_optional })
+        Some(Self { strict: builder.build().ok()?, trusted, is_optional: validation.is_optional })
     }
 
     /// The value of Envoy's `x-forwarded-client-cert`, if the chain is valid now.
     pub fn describe(&self, chain: &[CertificateDer<'_>]) -> Option<String> {
-        const QUOTED: &AsciiSet = &CONTROLS.add(b'"').add(b'\\').add(b';');
-        const BARE: &AsciiSet = &QUOTED.add(b',').add(b'=').add(b' ');
+        const QUOTED: &AsciiSet = &CONTROLS.add(b'"').add(b'\\').add(b';').add(b',').add(b'=');
+        const ATTRIBUTE: &AsciiSet = &QUOTED.add(b'%').add(b'+');
+        const BARE: &AsciiSet = &QUOTED.add(b' ');
         let (leaf, intermediates) = chain.split_first()?;
-        self.strict.verify_client_cert(leaf, intermediates, UnixTime::now()).ok()?;
+        if !is_pinned(leaf, &self.trusted) {
+            self.strict.verify_client_cert(leaf, intermediates, UnixTime::now()).ok()?;
+        }
         let decoded = x509::decode(leaf, drop).ok()?;
-        let subject = decoded.subject().to_string();
-        let (hash, subject) = (hex(&sha256(leaf)), utf8_percent_encode(&subject, QUOTED));
+        let mut parts = Vec::from_iter(decoded.subject().iter_attributes().map(|it| {
+            let key = oid2abbrev(it.attr_type(), oid_registry())
+                .map_or_else(|_| it.attr_type().to_id_string(), str::to_owned);
+            format!("{key}={}", percent_encode(it.as_slice(), ATTRIBUTE))
+        }));
+        // The order of RFC 4514.
+        parts.reverse();
+        let (hash, subject) = (hex(&sha256(leaf)), parts.join(","));
         let mut value = format!("Hash={hash};Subject=\"{subject}\"");
         let names = decoded.subject_alternative_name().ok()?;
         for name in names.iter().flat_map(|it| &it.value.general_names) {
@@ -171,7 +189,7 @@ impl ClientCertVerifier for ClientVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        if self.is_optional {
+        if self.is_optional || is_pinned(leaf, &self.trusted) {
             return Ok(ClientCertVerified::assertion());
         }
         self.strict.verify_client_cert(leaf, intermediates, now)

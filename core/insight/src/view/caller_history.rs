@@ -129,7 +129,11 @@ impl ReportedCalls {
 fn is_callers_fault(code: Code) -> bool {
     matches!(
         code,
-        Code::RequestMalformed | Code::RequestTooLarge | Code::BodyTooSlow | Code::Misdirected
+        Code::RequestMalformed
+            | Code::RequestTooLarge
+            | Code::BodyTooSlow
+            | Code::Misdirected
+            | Code::ClientDenied
     )
 }
 

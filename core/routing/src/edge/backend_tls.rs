@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 
-use rialto_types::edge::ConditionKind::{Accepted, ResolvedRefs};
-use rialto_types::edge::{
-    BackendTlsPolicy, Condition, EndpointTls, ObjectName, ObjectRef, Reason, SubjectName, TlsPort,
-    TlsTable, Trust,
+use rialto_types::backend_tls::{
+    BackendTlsPolicy, EndpointTls, SubjectName, TlsPort, TlsTable, Trust,
 };
+use rialto_types::edge::ConditionKind::{Accepted, ResolvedRefs};
+use rialto_types::edge::{Condition, ObjectName, ObjectRef, Reason};
 use rialto_types::id::ServiceName;
 use rialto_types::limits::BACKEND_TLS_BYTES_MAX;
 use rialto_types::resource::service::ServicePort;
@@ -70,7 +70,7 @@ impl TlsPolicies {
         TlsTable { policies: self.policies.clone(), ports, client_certificate: None }
     }
 
-    /// The policies whose service or port does not exist, and which therefore encrypt nothing there.
+    /// The policies whose service or port does not exist, so that they encrypt nothing there.
     pub fn unmatched(
         &self,
         ports_of: impl Fn(&ServiceName) -> Vec<ServicePort>,

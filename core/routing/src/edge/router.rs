@@ -206,7 +206,7 @@ impl EdgeRouter {
         Ok(decision(listener, prepared, backend, action))
     }
 
-    /// The scheme and port that the client used, for redirects. A trusted proxy may have changed them.
+    /// The scheme and port that the client used, for redirects. A proxy may have changed them.
     pub fn dialled(&self, listener: &EdgeListener, http: &HttpRequest<'_>) -> (Scheme, u16) {
         if listener.protocol.is_tls() {
             return (Scheme::Https, listener.port);
@@ -262,7 +262,7 @@ impl EdgeRouter {
         find_backend(rules.filter(|it| choose::matches(&it.rule, &FlowKind::Http(http))), backend)
     }
 
-    /// Whether an open request has passed the guards that this table would apply to it. An authorizer
+    /// Whether an open request has passed this table's guards. An authorizer
     /// that `was_asked` is not asked again.
     pub fn has_passed_guards(
         &self,
@@ -274,7 +274,7 @@ impl EdgeRouter {
         let connection = EdgeConnection { server_name: Some(host), ..connection };
         match self.route_request(connection, host, http, 0) {
             Ok(decision) => was_asked || decision.guards.authorizer.is_none(),
-            Err(error) => error.code != Code::AccessDenied,
+            Err(error) => error.code != Code::ClientDenied,
         }
     }
 
@@ -286,7 +286,7 @@ impl EdgeRouter {
     ) -> Result<(), RouteLoss> {
         let name = hostname::canonical(connection.server_name.unwrap_or_default());
         let at = self.listener_for_connection(connection, &name).ok_or(RouteLoss::Withdrawn)?;
-        if self.route_connection(connection, 0).is_err_and(|it| it.code == Code::AccessDenied) {
+        if self.route_connection(connection, 0).is_err_and(|it| it.code == Code::ClientDenied) {
             return Err(RouteLoss::Withdrawn);
         }
         let indexes = self.hosts[at].matching(&name).flat_map(|host| &host.rules);
@@ -401,7 +401,7 @@ fn check_client<T: DecisionTrace>(
     if connection.client.is_none_or(|address| rules.admits(address)) {
         return Ok(());
     }
-    Err(CallError::new(Code::AccessDenied, "the client's address is not allowed"))
+    Err(CallError::new(Code::ClientDenied, "the client's address is not allowed"))
 }
 
 fn decision<'a>(

@@ -80,6 +80,11 @@ spec:
                   operation.
                 nullable: true
                 properties:
+                  allowMissingAudience:
+                    description: >-
+                      Also accepts a token without `aud`, which the issuer may have made for any
+                      service.
+                    type: boolean
                   audiences:
                     description: The token's `aud` must contain one of these.
                     items:
@@ -87,6 +92,28 @@ spec:
                     maxItems: 64
                     minItems: 1
                     type: array
+                  claimsToHeaders:
+                    description: >-
+                      Claims that the service gets as headers. A client's own headers of these names
+                      are removed.
+                    items:
+                      description: Copies a claim of a valid token to a request header.
+                      properties:
+                        claim:
+                          description: A claim's name, or a path to a nested claim.
+                          type: string
+                        header:
+                          type: string
+                      required:
+                      - claim
+                      - header
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    type: array
+                  cookie:
+                    description: A cookie that may carry the token instead of the `Authorization` header.
+                    nullable: true
+                    type: string
                   issuer:
                     description: The token's `iss` must be exactly this.
                     type: string
@@ -100,7 +127,6 @@ spec:
                     type: string
                 required:
                 - issuer
-                - audiences
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
                 x-kubernetes-validations:

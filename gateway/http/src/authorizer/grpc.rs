@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use prost::Message;
-use rialto_types::edge::AuthorizerOptions;
+use rialto_types::authorizer::AuthorizerOptions;
 use rialto_types::resource::route::{HeaderField, HeaderModifier};
 
 use super::{Decision, ReplyError, fields, lists, target};

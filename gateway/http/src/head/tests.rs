@@ -287,7 +287,7 @@ fn ambiguous_upstream_responses_are_rejected() {
         ),
         ("HTTP/1.1 200 OK\nX: a\n\n", CodecError::BareLineFeed),
         (
-            "HTTP/1.1 101 Switching Protocols\r\nUpgrade: x\r\nConnection: upgrade\r\n\r\n",
+            "HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\n\r\n",
             CodecError::UnexpectedUpgrade,
         ),
         ("HTTP/1.1 99 Low\r\n\r\n", CodecError::StatusLine),

@@ -6,8 +6,9 @@ use bytes::Bytes;
 use rialto_gateway_http::authorizer::{self, Decision, ReplyError};
 use rialto_gateway_http::error::CodecError;
 use rialto_gateway_http::head::RequestHead;
-use rialto_types::edge::Authorizer;
+use rialto_types::authorizer::AuthorizerOptions;
 use rialto_types::error::Code;
+use rialto_types::id::ServiceName;
 use rialto_types::resource::route::HeaderModifier;
 use tokio::time::timeout;
 
@@ -21,6 +22,15 @@ use crate::observe::FlowInfo;
 /// The `reason` label if an authorizer gives no decision.
 pub(crate) const AUTHORIZER_FAILED: &str = "authorizer_failed";
 
+/// An authorizer, and the head that it is asked about.
+#[derive(Debug)]
+pub(crate) struct Authorization<'a> {
+    pub(crate) service: ServiceName,
+    pub(crate) port: u16,
+    pub(crate) options: &'a AuthorizerOptions,
+    pub(crate) asked: &'a RequestHead,
+}
+
 impl Request<'_> {
     /// Applies the body limit and the authorizer that the first stage has named.
     pub(super) async fn pass_guards<R: ChunkSource, W: ChunkSink>(
@@ -30,7 +40,8 @@ impl Request<'_> {
     ) -> Step {
         let forwarded_max = self
             .authorization
-            .map(|(it, _)| u64::from(it.options.body_bytes_max))
+            .as_ref()
+            .map(|it| u64::from(it.options.body_bytes_max))
             .filter(|max| *max > 0);
         let max = self.body_bytes_max.into_iter().chain(forwarded_max).min().unwrap_or(u64::MAX);
         let framing = self.head.framing();
@@ -38,7 +49,7 @@ impl Request<'_> {
             return Err(CodecError::BodyTooLarge.into());
         }
         io.request.body_bytes_max = max;
-        let Some((authorizer, head)) = self.authorization else { return Ok(()) };
+        let Some(authorization) = self.authorization.clone() else { return Ok(()) };
         let mut body = Vec::new();
         if forwarded_max.is_some() {
             if self.head.expects_continue() {
@@ -53,13 +64,13 @@ impl Request<'_> {
             let read = read.map_err(|_| RequestAbort::Local(LocalResponse::request_timeout()))?;
             body = authorizer::unframe(framing, read?)?.0;
         }
-        match self.ask(authorizer, head, body, flow).await? {
+        match self.ask(&authorization, body, flow).await? {
             Decision::Allow { request, response } => {
                 self.apply_grant(&request, response);
                 Ok(())
             }
             Decision::Deny { status, mut headers, body } => {
-                flow.record_failure(Code::AccessDenied, "authorizer_denied");
+                flow.record_failure(Code::ClientDenied, "authorizer_denied");
                 // A browser shows a page the denial only with the route's CORS headers.
                 if let Some(changes) = &self.response_headers {
                     headers.retain(|field| !changes.replaces(field.name.as_bytes()));
@@ -72,13 +83,10 @@ impl Request<'_> {
 
     async fn ask(
         &self,
-        Authorizer { target, options }: &Authorizer,
-        asked: &RequestHead,
+        &Authorization { ref service, port, options, asked }: &Authorization<'_>,
         body: Vec<u8>,
         flow: &FlowInfo,
     ) -> Result<Decision, RequestAbort> {
-        let (ref service, port) =
-            target.in_view().expect("a rule with an invalid one forwards nothing");
         let (mut head, body) = authorizer::request(options, asked, self.downstream.address, body)?;
         propagation::inject(flow, &mut head);
         let downstream = ClientInfo {
@@ -104,7 +112,7 @@ impl Request<'_> {
             Err(_) => format!("no response within {:?}", limits::AUTHORIZER_TIME_MAX),
         };
         let text = format!("requests are denied because the authorizer {service} fails: {problem}");
-        Err(RequestAbort::Local(LocalResponse::new(Code::AccessDenied, AUTHORIZER_FAILED, text)))
+        Err(RequestAbort::Local(LocalResponse::new(Code::ClientDenied, AUTHORIZER_FAILED, text)))
     }
 
     /// Mirrors get the authorizer's headers too, and never a client's imitation of them.

@@ -124,6 +124,7 @@ impl Operation {
             "rehearseOutage" => json!({ "lose": ["east"] }),
             "finishOidcSignIn" => json!({}),
             "pollDeviceSignIn" => json!({ "deviceCode": "unknown" }),
+            "confirmLogin" => json!({ "request": "unknown", "userCode": "unknown" }),
             "replaceToken" => json!({ "tokenHash": "0".repeat(64) }),
             "rotateCa" => json!({ "step": "show" }),
             "signIn" => json!({ "token": token }),

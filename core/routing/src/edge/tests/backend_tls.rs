@@ -1,4 +1,5 @@
-use rialto_types::edge::{BackendTlsPolicy, MULTICLUSTER_GROUP, Trust};
+use rialto_types::backend_tls::{BackendTlsPolicy, Trust};
+use rialto_types::edge::MULTICLUSTER_GROUP;
 
 use super::*;
 use crate::edge::TlsPolicies;

@@ -118,6 +118,7 @@ fn overlapping_tls_hostnames_are_reported() {
 #[test]
 fn a_gateway_is_rejected_for_what_it_cannot_honour() {
     let parameters = |kind| json!({ "parametersRef": { "group": "", "kind": kind, "name": "x" } });
+    let validation = json!({ "default": { "validation": {} } });
     for (field, value, reason, has_table) in [
         ("listeners", json!([listener("one", "INVALID", None)]), "ListenersNotValid", true),
         ("listeners", json!([]), "Invalid", false),
@@ -125,8 +126,8 @@ fn a_gateway_is_rejected_for_what_it_cannot_honour() {
         ("addresses", json!([{ "value": "192.0.2.1" }]), "UnsupportedAddress", false),
         ("infrastructure", parameters("Other"), "InvalidParameters", false),
         ("infrastructure", parameters("ConfigMap"), "InvalidParameters", false),
-        ("tls", json!({ "frontend": {} }), "ListenersNotValid", true),
-        ("tls", json!({ "backend": {} }), "Invalid", false),
+        ("tls", json!({ "frontend": validation }), "ListenersNotValid", true),
+        ("tls", json!({ "backend": { "misspelt": 1 } }), "Invalid", false),
     ] {
         let mut spec = json!({ "listeners": [listener("one", "HTTPS", None)] });
         spec[field] = value;

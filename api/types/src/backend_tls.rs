@@ -6,8 +6,9 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::object::{MULTICLUSTER_GROUP, ObjectMeta, ObjectName, ObjectRef, parse_field};
-use super::table::CertificateFiles;
+use crate::edge::{
+    CertificateFiles, MULTICLUSTER_GROUP, ObjectMeta, ObjectName, ObjectRef, parse_field,
+};
 use crate::id::ServiceName;
 use crate::resource::route::is_hostname_pattern;
 use crate::resource::validate::{FieldError, invalid};
