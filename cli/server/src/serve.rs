@@ -110,10 +110,7 @@ pub(crate) fn run(server: &ServerCommand) -> Result<(), CliError> {
                 let token = joining.token_file.clone();
                 config.join_token_file = token.or(config.join_token_file.take());
             };
-            // The nodes connect to each other directly, even if the machine's agent has a proxy.
-            let Arguments { config, start } = &joining.arguments;
-            let start = StartOptions { proxy: None, ..start.clone() };
-            serve(&Arguments { config: config.clone(), start }, adjust, rialto_bridge::run)
+            serve(&joining.arguments, adjust, rialto_bridge::run)
         }
         ServerCommand::Gateway(named) => {
             let adjust = |config: &mut rialto_gateway::Config| {
