@@ -17,8 +17,11 @@
 
 use std::net::SocketAddr;
 
+use futures::future::LocalBoxFuture;
+use rialto_gateway_http::authorizer::{Decision, Denial};
 use rialto_gateway_tunnel::header::StreamRefusal;
 use rialto_routing::admission::Permit;
+use rialto_routing::authorize::requirements::AuthorizerRef;
 use rialto_routing::authorize::{Call, Headers, Operation};
 use rialto_routing::choose::HttpRequest;
 use rialto_routing::failure::refusal::{RefusalCode, Rejection};
@@ -51,12 +54,19 @@ pub(crate) trait CallProtocol {
         attempt: &EndpointAttempt<'_>,
     ) -> Result<Self::Done, AttemptError>;
 
+    /// Asks an external authorizer about the call.
+    fn ask(&self, _: AuthorizerRef<'_>, _: &FlowInfo) -> PendingDecision {
+        unreachable!("only HTTP passes the access policies of a service that has an authorizer")
+    }
+
     /// Runs while the call is delayed. Resolves if the call cannot wait any longer, usually because
     /// the caller disconnected.
     async fn aborted_while_held(&mut self, _reason: HoldReason) -> CallAbort {
         std::future::pending().await
     }
 }
+
+pub(crate) type PendingDecision = LocalBoxFuture<'static, Result<Decision, Rejection>>;
 
 /// An admitted attempt on an endpoint in the local cluster.
 pub(crate) struct EndpointAttempt<'a> {
@@ -85,6 +95,7 @@ pub(crate) enum HoldReason {
     Queue,
     /// It waits for the key that signed its token.
     Keys,
+    Authorizer,
     /// An injected fault delays it.
     Delay,
     /// An injected fault drops it: everything that the caller sends is discarded.
@@ -124,6 +135,8 @@ pub(crate) enum CallAbort {
     Rejected(Rejection),
     /// A new snapshot forbids the call, which may be in the middle of its response.
     Revoked(Rejection),
+    /// An external authorizer denies the request.
+    Denied(Box<Denial>),
     /// An injected fault responds with this status.
     FaultResponse {
         status: u16,
@@ -142,6 +155,7 @@ impl CallAbort {
             Self::FaultResponse { .. } | Self::FaultReset => {
                 Rejection::new(Code::FaultOnDemand, "fault", "a fault was injected")
             }
+            Self::Denied(_) => Rejection::new(Code::ClientDenied, "authorizer_denied", ""),
             Self::CallerClosed => {
                 Rejection::new(Code::RequestMalformed, "client_gone", "the caller disconnected")
             }

@@ -10,6 +10,7 @@ use rialto_transport::memory::MEMORY_BUDGET_BYTES_MIN;
 use rialto_types::duration;
 use rialto_types::id::InstanceId;
 use rialto_types::resource::cluster::GatewayAddress;
+use rialto_wire::caller_tls::CallerTlsConfig;
 use rialto_wire::enroll::{AgentService, BootstrapSource, NoAgent};
 use rialto_wire::otlp::OtlpCollector;
 use rialto_wire::proxy::HttpProxy;
@@ -44,6 +45,9 @@ pub struct Config {
     pub memory_budget_bytes: Option<usize>,
     #[serde(default)]
     pub capture: CaptureMode,
+    /// A further port, for workloads that identify themselves with a certificate.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub caller_tls: Option<CallerTlsConfig>,
     #[serde(default)]
     pub udp: UdpLimits,
     /// Limits for HTTP/1.1 and HTTP/2.

@@ -43,6 +43,7 @@ use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, MissedTickBehavior, interval_at};
 use tokio_util::sync::CancellationToken;
 
+use crate::caller_tls::CallerTls;
 use crate::config::Config;
 use crate::edge::{self, EdgeConfig, EdgeControl, EdgeUpdate};
 use crate::jwt::KeyStore;
@@ -150,6 +151,7 @@ impl Gateway {
             identity: identity.clone(),
             tunnel,
             capture: config.capture,
+            caller_tls: config.caller_tls.clone().map(CallerTls::start).transpose()?,
             frontend: edge.as_ref().map(|_| edge::FRONTEND),
             http: config.http,
             cluster: cluster.clone(),
@@ -163,7 +165,6 @@ impl Gateway {
         tracing::info!(%address, %admin, gateway = %id, %cluster, "gateway is up");
 
         let control = Arc::new(GatewayControl::new(&config, &setup, workers, edge));
-        let mut tasks = JoinSet::new();
         let component = subscribe::JoinedComponent {
             identity,
             contacts,
@@ -176,7 +177,7 @@ impl Gateway {
             snapshot_status: control.snapshot_state.clone(),
             agent_connected: control.agent_connected.clone(),
         };
-        control.spawn_tasks(&mut tasks, listener);
+        let mut tasks = control.spawn_tasks(listener, &setup);
         control.provide_reload_state(id);
         let control_plane = component.start(control.clone(), &mut tasks);
         let drain = DrainOptions::new(&config);
@@ -392,7 +393,15 @@ impl GatewayControl {
     }
 
     /// Spawns the gateway-specific background tasks. None of them returns in normal operation.
-    fn spawn_tasks(self: &Arc<Self>, tasks: &mut JoinSet<&'static str>, admin: TcpListener) {
+    fn spawn_tasks(
+        self: &Arc<Self>,
+        admin: TcpListener,
+        setup: &WorkerOptions,
+    ) -> JoinSet<&'static str> {
+        let mut tasks = JoinSet::new();
+        if let Some(tls) = setup.caller_tls.clone() {
+            tasks.spawn(tls.follow_files().map(|()| "the reader of `callerTls` files"));
+        }
         let control = Arc::clone(self);
         tasks.spawn(async move {
             if let Err(error) = admin::serve(admin, control).await {
@@ -417,6 +426,7 @@ impl GatewayControl {
         tasks.spawn(
             async move { control.quotas.run().map(|()| "the global rate limit task").await },
         );
+        tasks
     }
 
     /// Reports the endpoints that two workspaces claim.

@@ -9,7 +9,7 @@
 //! ```
 
 use std::any::Any;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -37,6 +37,7 @@ use rialto_wire::identity;
 
 use crate::access_log::EdgeRecord;
 use crate::call::permit::{Grant, Revocation};
+use crate::config::HttpConfig;
 use crate::ingress::FailedListeners;
 use crate::limits;
 use crate::observe::FlowInfo;
@@ -48,6 +49,7 @@ mod config;
 mod control;
 mod forwarded;
 mod handshakes;
+mod http3;
 mod stage;
 
 pub(crate) use accept::FRONTEND;
@@ -65,11 +67,10 @@ pub(crate) struct EdgeState {
     pub(crate) caller: SpiffeId,
     pub(crate) addresses: Vec<IpAddr>,
     pub(crate) handshake_time_max: Duration,
+    http: HttpConfig,
     pub(crate) certificates: CertificateStore,
     limiter: Mutex<ClientLimiter>,
     is_stopping: AtomicBool,
-    /// The last failure of each authorizer, and its time.
-    authorizer_failures: Mutex<BTreeMap<ServiceName, (Instant, String)>>,
     connections: Family<ListenerLabels, Counter>,
 }
 
@@ -84,6 +85,7 @@ struct ListenerLabels {
 pub(crate) struct EdgeView {
     pub(crate) router: EdgeRouter,
     handshakes: Handshakes,
+    http3_ports: BTreeSet<u16>,
     pub(crate) state: Arc<EdgeState>,
 }
 
@@ -114,11 +116,11 @@ impl EdgeState {
             caller: SpiffeId::edge_caller(&trust_domain(cluster), &config.gateway),
             addresses: config.addresses.clone(),
             handshake_time_max: config.handshake_time_max,
+            http: config.common().http,
             certificates: CertificateStore::default(),
             limiter: Mutex::default(),
             is_stopping: AtomicBool::new(false),
             connections: Family::default(),
-            authorizer_failures: Mutex::default(),
         }
     }
 
@@ -163,16 +165,6 @@ impl EdgeState {
         self.certificates.is_waiting(listener)
     }
 
-    fn authorizer_findings(&self) -> Vec<Finding> {
-        let mut failures = self.authorizer_failures.lock();
-        failures.retain(|_, (at, _)| at.elapsed() < limits::AUTHORIZER_FINDING_TIME);
-        let findings = failures.values().take(limits::EDGE_FINDINGS_MAX).map(|(_, text)| {
-            Finding::new("authorizers", FindingLevel::Failed, text.clone())
-                .with_fix("start it, let the edge call it, and check the filter's `protocol`")
-        });
-        findings.collect()
-    }
-
     /// Makes the health path fail from now on.
     pub(crate) fn begin_stopping(&self) {
         self.is_stopping.store(true, Ordering::Relaxed);
@@ -202,7 +194,12 @@ impl FrontendTable for EdgeView {
         let addresses = |(transport, port)| {
             self.state.addresses.iter().map(move |ip| (transport, SocketAddr::new(*ip, port)))
         };
-        (&self.state.name, self.router.ports().flat_map(addresses).collect())
+        let http3 = self.http3_ports.iter().map(|port| (Transport::Udp, *port));
+        (&self.state.name, self.router.ports().chain(http3).flat_map(addresses).collect())
+    }
+
+    fn has_http3(&self, port: u16) -> bool {
+        self.http3_ports.contains(&port)
     }
 }
 
@@ -225,7 +222,7 @@ impl EdgeView {
             Some(before) => before.router.updated(table),
             None => EdgeRouter::new(table),
         };
-        Self { router, handshakes, state }
+        Self { http3_ports: router.table().http3_ports(), router, handshakes, state }
     }
 
     fn server_config(&self, listener: &EdgeListener) -> Option<Arc<rustls::ServerConfig>> {
@@ -262,7 +259,6 @@ impl EdgeView {
         let certificates = self.state.certificates.findings(identity::now());
         let owner = FindingOwner::Namespace(table.gateway.namespace.clone());
         let findings = unbound.chain(certificates).chain(missing.map(finding));
-        let findings = findings.chain(self.state.authorizer_findings());
         let dead = dead_backends(local, table).into_iter().take(limits::EDGE_FINDINGS_MAX);
         let dead = dead.map(|service| {
             let text = "an edge routes to it, and it has no healthy endpoint";

@@ -34,6 +34,7 @@ mod client_sink;
 mod endpoint;
 mod exchange;
 pub(crate) mod http2;
+pub(crate) mod http3;
 pub(crate) mod inbound;
 mod local_response;
 pub(crate) mod outbound;

@@ -16,7 +16,7 @@ use rialto_gateway_io::socket::set_options;
 use rialto_gateway_io::socket::tls::SocketTls;
 use rialto_routing::choose;
 use rialto_types::finding::{Finding, FindingLevel};
-use rialto_types::id::{EndpointName, ServiceName, VipKey};
+use rialto_types::id::{EndpointName, ServiceName, SpiffeId, VipKey};
 use rialto_types::local::LocalTable;
 use rialto_types::resource::service::Transport;
 use rialto_types::snapshot::Snapshot;
@@ -36,6 +36,9 @@ mod loops;
 use claim::PortClaim;
 use loops::OwnAddresses;
 
+/// The `port` of a listener on which a TLS handshake comes first: `callerTls`, or HTTP/3.
+pub(crate) const BY_SERVER_NAME: u16 = 0;
+
 /// A connection from a local workload, and the service port that it dialled. With a frontend, they
 /// are its name and the listener's port until it selects a service.
 #[derive(Debug)]
@@ -49,6 +52,17 @@ pub(crate) struct Downstream {
     pub(crate) port: u16,
     /// Set if this gateway terminates the client's TLS.
     pub(crate) tls: Option<Rc<SocketTls>>,
+    /// Set if a workload's certificate identifies it.
+    pub(crate) identity: Option<SpiffeId>,
+}
+
+impl Downstream {
+    pub(crate) async fn peek(&self, mut buffer: &mut [u8]) -> io::Result<usize> {
+        match &self.tls {
+            Some(tls) => io::Write::write(&mut buffer, &Box::pin(tls.peek(&self.stream)).await?),
+            None => self.stream.peek(buffer).await,
+        }
+    }
 }
 
 /// The socket to which local workloads send datagrams for a service's port.
@@ -64,6 +78,8 @@ pub(crate) struct UdpListener {
 
 pub(crate) struct IngressListeners {
     capture: CaptureMode,
+    /// The address of `callerTls`.
+    pub(crate) mutual_tls: Option<SocketAddr>,
     workers: usize,
     handlers: ListenerHandlers,
     open: BTreeMap<ListenAddress, IngressListener>,
@@ -157,7 +173,7 @@ impl IngressListeners {
         let handlers =
             ListenerHandlers { on_accept, spawn_udp, host_address: HostAddress::default() };
         let (open, failed, unserved) = Default::default();
-        Self { capture, workers, handlers, open, failed, unserved }
+        Self { capture, mutual_tls: None, workers, handlers, open, failed, unserved }
     }
 
     pub(crate) fn addresses(&self) -> Vec<ListenAddress> {
@@ -170,9 +186,9 @@ impl IngressListeners {
             return;
         }
         let tables = shared.tables.current();
-        let (wanted, unserved): (ServicePorts, ServicePorts) = match &tables.frontend {
+        let (mut wanted, unserved): (ServicePorts, ServicePorts) = match &tables.frontend {
             Some(frontend) => (frontend_listeners(&**frontend), ServicePorts::new()),
-            None if self.capture == CaptureMode::Off => return,
+            None if self.capture == CaptureMode::Off => Default::default(),
             None => {
                 self.handlers.host_address.0.set(host_address(&tables.local));
                 let wanted = desired_listeners(&tables.snapshot, self.capture).into_iter();
@@ -180,6 +196,18 @@ impl IngressListeners {
             }
         };
         self.unserved = unserved;
+        if let Some(address) = self.mutual_tls.filter(|_| tables.snapshot.names.is_some()) {
+            let unknown = VipKey::service(&"rialto/caller-tls".parse().expect("a name"));
+            wanted.insert(
+                ListenAddress { transport: Transport::Tcp, address },
+                (unknown, BY_SERVER_NAME),
+            );
+        }
+        self.listen_on(wanted, shared, worker);
+    }
+
+    fn listen_on(&mut self, wanted: ServicePorts, shared: &WorkerState, worker: usize) {
+        let tables = shared.tables.current();
         let may_share = tables.snapshot.is_upgrading();
         self.open.retain(|address, listener| {
             if listener.is_contested()
@@ -341,7 +369,15 @@ impl ListenerHandlers {
         let ListenerTarget { address, owner: VipKey { service, endpoint }, port } = target.clone();
         let source =
             SocketAddr::new(self.host_address.caller_ip(source.ip(), address), source.port());
-        (self.on_accept)(Downstream { stream, source, service, endpoint, port, tls: None });
+        (self.on_accept)(Downstream {
+            stream,
+            source,
+            service,
+            endpoint,
+            port,
+            tls: None,
+            identity: None,
+        });
     }
 }
 
@@ -379,7 +415,9 @@ fn desired_listeners(snapshot: &Snapshot, capture: CaptureMode) -> ServicePorts 
 fn frontend_listeners(frontend: &dyn FrontendTable) -> ServicePorts {
     let (name, addresses) = frontend.listeners();
     let listener = |(transport, address): (Transport, SocketAddr)| {
-        (ListenAddress { transport, address }, (VipKey::service(name), address.port()))
+        let is_http3 = transport == Transport::Udp && frontend.has_http3(address.port());
+        let port = if is_http3 { BY_SERVER_NAME } else { address.port() };
+        (ListenAddress { transport, address }, (VipKey::service(name), port))
     };
     addresses.into_iter().map(listener).collect()
 }

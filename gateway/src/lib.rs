@@ -14,6 +14,7 @@
 
 pub mod access_log;
 mod call;
+mod caller_tls;
 pub mod config;
 mod control;
 mod edge;

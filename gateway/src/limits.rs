@@ -227,8 +227,10 @@ pub(crate) const ENDPOINT_HANDSHAKE_TIME_MAX: Duration = Duration::from_secs(3);
 pub(crate) const AUTHORIZER_TIME_MAX: Duration = Duration::from_secs(5);
 /// Its size, which allows for a sign-in page.
 pub(crate) const AUTHORIZER_RESPONSE_BYTES_MAX: usize = 256 * 1024;
-/// How long `rialto check` names an authorizer after its last failure.
-pub(crate) const AUTHORIZER_FINDING_TIME: Duration = Duration::from_secs(60);
+/// The part of its body that a gRPC client gets. Many refuse headers above 8 KiB.
+pub(crate) const DENIAL_MESSAGE_CHARS_MAX: usize = 512;
+/// How long `rialto check` names a failing authorizer or a refused certificate.
+pub(crate) const RECENT_FAILURE_TIME: Duration = Duration::from_secs(60);
 /// The largest `tunnel.outageMax`. Waiting flows hold their memory and their permits.
 pub(crate) const OUTAGE_CONFIGURED_MAX: Duration = Duration::from_secs(600);
 /// A connection that has been idle for this long is left out of metrics and reports.

@@ -1,6 +1,7 @@
 //! The gateway's Prometheus metrics.
 
 mod local_counter;
+mod recent_failures;
 mod worker_stats;
 
 use std::sync::Arc;
@@ -112,6 +113,7 @@ pub struct Metrics {
     pub transit_bytes: Counter,
     pub throttled_bytes: Counter,
     pub(crate) endpoint_tls: EndpointConnector,
+    pub(crate) recent_failures: recent_failures::RecentFailures,
     pub uninspected_connections: Counter,
     pub udp_evictions: Counter,
     pub listener_failures: Counter,

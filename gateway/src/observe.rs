@@ -4,6 +4,7 @@ use std::cell::{Cell, OnceCell, RefCell};
 use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 
+use rialto_gateway_http::authorizer::Approval;
 use rialto_gateway_io::clock;
 use rialto_gateway_tunnel::header::OpenHeader;
 use rialto_gateway_tunnel::pool::PeerId;
@@ -193,6 +194,7 @@ pub(crate) struct FlowInfo {
     trace: Option<Box<RefCell<RequestTrace>>>,
     /// Only set at an edge.
     pub(crate) edge: Option<Box<EdgeRecord>>,
+    pub(crate) approvals: RefCell<Vec<Approval>>,
 }
 
 /// Where a flow was served, or last tried.
@@ -233,6 +235,7 @@ impl FlowInfo {
             endpoint_load: None,
             trace: None,
             edge: None,
+            approvals: RefCell::default(),
         }
     }
 

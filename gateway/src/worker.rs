@@ -28,6 +28,7 @@ use rustls::pki_types::CertificateDer;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
+use crate::caller_tls::CallerTls;
 use crate::config::CaptureMode;
 use crate::http::HttpContext;
 use crate::ingress::{Downstream, IngressListeners};
@@ -64,6 +65,7 @@ pub(crate) struct Worker {
     gateway: InstanceId,
     identity: Identity,
     capture: CaptureMode,
+    caller_tls: Option<Arc<CallerTls>>,
     frontend: Option<&'static dyn Frontend>,
     pub(crate) listeners: RefCell<IngressListeners>,
     streams: TaskPool<InboundStream>,
@@ -81,14 +83,9 @@ impl Worker {
     /// Must be called inside the `LocalSet` of the worker's runtime.
     fn new(options: WorkerOptions) -> Result<Rc<Self>, BindError> {
         let WorkerOptions { group, gateway, identity, mut tunnel, capture, metrics, .. } = options;
-        let client_auth = identity::ClientAuth::Required(ExpectedPeer::TunnelClient);
-        let tls = TunnelTls {
-            client: Arc::new(identity.client_config(ExpectedPeer::Role(GATEWAY), &[])),
-            server: Arc::new(identity.server_config(client_auth, &[])),
-        };
         let frontend = options.frontend;
         tunnel.is_outbound_only |= frontend.is_some();
-        let endpoint = TunnelEndpoint::bind(&tunnel, &tls)?;
+        let endpoint = TunnelEndpoint::bind(&tunnel, &tunnel_tls(&identity))?;
         let siblings = (!group.others.is_empty()).then(|| group.connections.clone());
         let no_socket = |source| BindError::Socket { address: tunnel.quic.listen, source };
         let batches = UdpBatcher::new().map_err(no_socket)?;
@@ -126,19 +123,20 @@ impl Worker {
                 sends_early_data: options.sends_early_data,
             });
             let on_accept = Rc::new(callback(worker, Self::serve_client));
-            let for_udp = Rc::clone(&shared);
-            let spawn_udp =
-                Rc::new(move |port| flows::spawn_udp(&for_udp, capture, frontend, port));
             let workers = group.others.len() + 1;
-            let listeners = IngressListeners::new(capture, workers, on_accept, spawn_udp);
+            let http = Rc::new(HttpContext::new(Rc::clone(&shared), &options.http, workers));
+            let spawn_udp = flows::udp_spawner(Rc::clone(&http), capture, frontend);
+            let mut listeners = IngressListeners::new(capture, workers, on_accept, spawn_udp);
+            listeners.mutual_tls = options.caller_tls.as_ref().map(|it| it.config.listen);
             Self {
-                http: Rc::new(HttpContext::new(Rc::clone(&shared), &options.http, workers)),
+                http,
                 shared,
                 group,
                 gateway,
                 identity,
                 capture,
                 frontend,
+                caller_tls: options.caller_tls,
                 listeners: RefCell::new(listeners),
                 streams: TaskPool::new(limits::TASKS_IDLE_MAX),
                 clients: TaskPool::new(limits::CLIENT_TASKS_IDLE_MAX),
@@ -319,6 +317,14 @@ fn callback<T>(worker: &Weak<Worker>, method: fn(&Rc<Worker>, T)) -> impl Fn(T) 
         if let Some(worker) = worker.upgrade() {
             method(&worker, event);
         }
+    }
+}
+
+fn tunnel_tls(identity: &Identity) -> TunnelTls {
+    let client_auth = identity::ClientAuth::Required(ExpectedPeer::TunnelClient);
+    TunnelTls {
+        client: Arc::new(identity.client_config(ExpectedPeer::Role(GATEWAY), &[])),
+        server: Arc::new(identity.server_config(client_auth, &[])),
     }
 }
 

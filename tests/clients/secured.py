@@ -78,7 +78,7 @@ class Secured:
     def files(self, name: str) -> tuple[str, str]:
         return f"{self.certificates / name}/tls.crt", f"{self.certificates / name}/tls.key"
 
-    def issue(self, name: str, issuer: str | None, subject: str = "") -> None:
+    def issue(self, name: str, issuer: str | None, subject: str = "", uri: str = "") -> None:
         (self.certificates / name).mkdir(parents=True, exist_ok=True)
         certificate, key = self.files(name)
         command = (
@@ -86,9 +86,10 @@ class Secured:
             f" -subj /CN={subject or name} -out {certificate} -keyout {key}"
         )
         if issuer:
+            uri = uri or f"spiffe://test/{name}"
             command += " -CA {} -CAkey {}".format(*self.files(issuer))
             command += " -addext basicConstraints=CA:FALSE"
-            command += f" -addext subjectAltName=DNS:{name}.test,URI:spiffe://test/{name}"
+            command += f" -addext subjectAltName=DNS:{name}.test,URI:{uri}"
         output_of(command.split())
 
     def bundle(self, name: str) -> Json:

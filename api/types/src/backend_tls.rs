@@ -40,6 +40,9 @@ pub struct BackendValidation {
     well_known: String,
     pub hostname: String,
     pub subject_alt_names: Vec<SubjectName>,
+    /// From the policy's `options`.
+    #[serde(skip)]
+    pub is_istio: bool,
 }
 
 /// A subject alternative name.
@@ -84,8 +87,23 @@ impl BackendTlsPolicy {
             invalid("spec.targetRefs", reason)?;
         }
         let validation = parse_field::<BackendValidation>("spec.validation", &spec["validation"]);
-        Ok(Self { meta, targets, validation: validation.and_then(|it| it.check().map(|()| it)) })
+        let validation = validation.and_then(|it| {
+            it.check()?;
+            Ok(BackendValidation { is_istio: is_istio(&spec["options"])?, ..it })
+        });
+        Ok(Self { meta, targets, validation })
     }
+}
+
+/// Other implementations' options are ignored.
+fn is_istio(options: &Value) -> Result<bool, FieldError> {
+    const SIDECAR: &str = "rialto.dev/sidecar";
+    for (name, value) in options.as_object().into_iter().flatten() {
+        if name.starts_with("rialto.dev/") && (name != SIDECAR || value != "istio") {
+            invalid(format!("spec.options.{name}"), format!("expected `{SIDECAR}: istio`"))?;
+        }
+    }
+    Ok(options.get(SIDECAR).is_some())
 }
 
 impl BackendValidation {
@@ -133,6 +151,9 @@ pub struct EndpointTls {
     /// The certificate must have one of these.
     pub names: Vec<SubjectName>,
     pub trust: Trust,
+    /// Whether an Istio sidecar ends the TLS.
+    #[serde(default)]
+    pub is_istio: bool,
 }
 
 /// The CAs of an endpoint's certificate.

@@ -38,7 +38,7 @@ mod owners;
 mod route;
 mod traffic;
 
-pub use access::{AccessGuardrails, IsolationEntry};
+pub use access::{AccessGuardrails, AccessRequirements, IsolationEntry};
 pub use addresses::{AssignedAddress, AssignedAddresses};
 pub use exposure::ExposureEntry;
 pub use limit::{LimitEntry, LimitKey};
@@ -248,11 +248,14 @@ pub struct AccessEntry {
     pub policies: Vec<CompiledPolicy>,
     #[serde(default, skip_serializing_if = "AccessGuardrails::is_empty")]
     pub guardrails: AccessGuardrails,
+    #[serde(default, skip_serializing_if = "AccessRequirements::is_empty")]
+    pub requirements: Box<AccessRequirements>,
 }
 
 impl AccessEntry {
     pub fn new(service: ServiceName, policies: Vec<CompiledPolicy>) -> Self {
-        Self { service, policies, guardrails: AccessGuardrails::default() }
+        let (guardrails, requirements) = Default::default();
+        Self { service, policies, guardrails, requirements }
     }
 
     /// Stands in for an entry that a gateway could not read.
@@ -356,7 +359,8 @@ impl SnapshotEntry {
             SnapshotEntry::Traffic(entry) => entry.format(),
             SnapshotEntry::Access(entry) => entry.format(),
             SnapshotEntry::Owners(entry) => entry.format(),
-            SnapshotEntry::AccessAudit(_) | SnapshotEntry::Host(_) => Format::EIGHTH,
+            SnapshotEntry::AccessAudit(entry) => entry.format().max(Format::EIGHTH),
+            SnapshotEntry::Host(_) => Format::EIGHTH,
             SnapshotEntry::Import(entry) if entry.origin.is_some() => Format::EIGHTH,
             SnapshotEntry::Names(entry) => entry.format(),
             SnapshotEntry::Import(_) => Format::FIRST,
@@ -396,6 +400,9 @@ impl SnapshotEntry {
                 Some(SnapshotEntry::Import(ImportEntry { origin: None, ..entry.clone() }))
             }
             SnapshotEntry::Names(entry) => Some(SnapshotEntry::Names(entry.for_reader(reader))),
+            SnapshotEntry::AccessAudit(entry) if reader >= Format::EIGHTH => {
+                Some(SnapshotEntry::AccessAudit(entry.clone().for_reader(reader)))
+            }
             SnapshotEntry::AccessAudit(_) | SnapshotEntry::Host(_) => self.substitute(),
         }
     }

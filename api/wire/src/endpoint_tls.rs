@@ -128,6 +128,11 @@ impl EndpointConnector {
             let mut config =
                 web::tls_config_with_roots(RootCertStore::empty(), protocol.as_bytes());
             config.alpn_protocols.retain(|offer| !offer.is_empty());
+            if tls.is_istio {
+                // A sidecar selects its filters by these, and would otherwise take HTTP for TCP.
+                let own = (!protocol.is_empty()).then(|| format!("istio-{protocol}").into_bytes());
+                config.alpn_protocols.splice(..0, own.into_iter().chain([b"istio".to_vec()]));
+            }
             let verifier = EndpointVerifier::new(trusted, tls.names.clone());
             config.dangerous().set_certificate_verifier(Arc::new(verifier));
             if let Some(certificate) = state.certificate.clone() {
@@ -164,7 +169,7 @@ pub fn explain(error: &io::Error) -> String {
 }
 
 /// The error has no source, because the PEM parser quotes lines of the key.
-fn read_certificate(
+pub(crate) fn read_certificate(
     CertificateFiles { chain, key }: &CertificateFiles,
 ) -> io::Result<Arc<CertifiedKey>> {
     let files =

@@ -14,6 +14,7 @@
 //! - `http_client`: the one HTTP client; [`web`]: requests to servers outside the federation
 
 pub mod admin;
+pub mod caller_tls;
 pub mod control_plane;
 pub mod digest;
 pub mod endpoint_tls;

@@ -124,6 +124,9 @@ fn allow(service: &ServiceName, identities: Vec<IdentityPattern>, mode: AccessMo
         action: AccessAction::Allow,
         mode,
         jwt: None,
+        require_certificate: false,
+        forward_caller: false,
+        authorizer: None,
         rules: vec![AccessRule { from, ..AccessRule::default() }],
     };
     let metadata = Metadata::new(Some(service.namespace.clone()), policy);

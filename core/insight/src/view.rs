@@ -40,7 +40,8 @@ use rialto_types::resource::cluster::SubscriberStatus;
 use rialto_types::traffic::ReportingGap;
 
 pub(crate) use access::{
-    ISOLATED, NEEDS_TOKEN, describe_operation, describe_source, describe_token,
+    ISOLATED, NEEDS_TOKEN, describe_operation, describe_requirements, describe_source,
+    describe_token,
 };
 pub use caller_history::{CallerHistory, RefusedCallers};
 pub use catalog::Catalog;

@@ -123,9 +123,9 @@ pub fn recheck(
     export.map(drop).map_err(|refusal| Rejection::from_error(refusal, "not_exported"))
 }
 
-/// Charges the rate limits of a service for a request that its fallback is to serve. Its other
-/// limits protect endpoints that the request does not reach.
-pub fn admit_fallback(
+/// Authorizes a request and charges its rate limits, before a fallback serves it or an authorizer
+/// is asked. The other limits protect endpoints, which it does not reach now.
+pub fn admit_without_endpoint(
     view: GatewayView<'_>,
     call: &Call<'_>,
     charge: RateLimitCharge,

@@ -21,28 +21,32 @@
 //! - A request with a method override must be allowed under both methods.
 //! - The rules of a policy with `jwt` need a valid token. Without one, its ALLOW rules do not match
 //!   and its DENY rules do. The error is 401 if a token could change the decision.
+//! - A policy's [`requirements`] apply to every call, whichever rule allows it.
 //! - A policy in audit mode takes no part in any of this; see [`audit`].
 
 use std::fmt;
 use std::net::IpAddr;
 
 use rialto_types::error::Code;
-use rialto_types::id::{ClusterName, ResourceName, ServiceName, SpiffeId};
+use rialto_types::id::{ClusterName, ServiceName, SpiffeId};
 use rialto_types::local::LocalTable;
-use rialto_types::resource::policy::{AccessAction, AccessOperation, JwtProvider};
+use rialto_types::resource::policy::{AccessAction, AccessOperation};
 use rialto_types::snapshot::{Access, AccessEntry, CompiledRule, CompiledSource, Snapshot};
 
 use crate::choose::{CallError, HttpRequest};
-use crate::jwt::TokenError;
 use crate::normalize::{self, MethodOverride};
 
+pub mod certificate;
+mod decision;
 mod guardrail;
 mod paths;
+pub mod requirements;
 mod rules;
 
-pub use guardrail::GuardrailDenial;
+pub use decision::{AuthzDecision, AuthzReason, GuardrailDenial};
 use paths::is_unambiguous_path;
 pub(crate) use paths::{matches_any_path, may_match_any_path};
+pub use rules::vouching_providers;
 use rules::{RuleMatch, RuleRef};
 
 /// The source of a call.
@@ -53,9 +57,25 @@ pub struct CallerInfo {
     pub cluster: ClusterName,
     /// The source address; `None` if the call came through a peer gateway.
     pub address: Option<IpAddr>,
+    /// Whether `identity` is from a certificate, and not from the address. Predictions assume so.
+    pub has_certificate: bool,
 }
 
 impl CallerInfo {
+    /// A certificate's identity, if there is one, replaces that of the address.
+    #[must_use]
+    pub fn with_certificate(self, identity: Option<&SpiffeId>) -> Self {
+        match identity {
+            Some(_) => Self { identity: identity.cloned(), has_certificate: true, ..self },
+            None => self,
+        }
+    }
+
+    /// An edge has a certificate of its own.
+    fn is_proven(&self) -> bool {
+        (self.has_certificate && self.identity.is_some()) || self.is_edge()
+    }
+
     pub(crate) fn is_edge(&self) -> bool {
         self.identity.as_ref().is_some_and(SpiffeId::is_edge_caller)
     }
@@ -116,156 +136,6 @@ impl fmt::Debug for Call<'_> {
     }
 }
 
-/// An authorization decision, with the policy and rule that made it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct AuthzDecision<'a> {
-    pub allowed: bool,
-    pub reason: AuthzReason,
-    /// The service whose policies decided.
-    pub service: &'a ServiceName,
-    pub policy: Option<&'a ResourceName>,
-    /// The zero-based index of the rule in the policy.
-    pub rule: Option<usize>,
-    /// Set instead of `policy` if a Guardrail denies the call.
-    pub guardrail: Option<GuardrailDenial<'a>>,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum AuthzReason {
-    /// No ALLOW policy selects the service, and no DENY rule matches.
-    Open,
-    Allowed,
-    Denied,
-    /// ALLOW policies select the service, but no rule matches.
-    NoRuleMatches,
-    /// An ALLOW rule selects the call and its token is valid, but the claims do not match.
-    ClaimsDiffer,
-    Unreadable,
-    NotExported,
-    /// A rule matches on paths, and servers may interpret this path in different ways.
-    PathAmbiguous,
-    /// A rule names methods, and the request's method overrides do not name exactly one.
-    MethodAmbiguous,
-    /// A rule needs a valid token, and the call has none.
-    Token(TokenError),
-}
-
-impl AuthzReason {
-    /// The label for metrics and logs.
-    pub fn label(self) -> &'static str {
-        match self {
-            AuthzReason::Open => "open",
-            AuthzReason::Allowed => "allowed",
-            AuthzReason::Denied => "denied",
-            AuthzReason::NoRuleMatches => "no_rule_fits",
-            AuthzReason::ClaimsDiffer => "claims_mismatch",
-            AuthzReason::Unreadable => "policy_unreadable",
-            AuthzReason::NotExported => "not_exported",
-            AuthzReason::PathAmbiguous => "path_ambiguous",
-            AuthzReason::MethodAmbiguous => "method_ambiguous",
-            AuthzReason::Token(TokenError::NotHttp | TokenError::Missing) => "token_missing",
-            AuthzReason::Token(_) => "token_invalid",
-        }
-    }
-}
-
-impl<'a> AuthzDecision<'a> {
-    fn new(service: &'a ServiceName, allowed: bool, reason: AuthzReason) -> Self {
-        Self { allowed, reason, service, policy: None, rule: None, guardrail: None }
-    }
-
-    /// The error code; `None` if the call is allowed.
-    pub fn code(&self) -> Option<Code> {
-        match self.reason {
-            AuthzReason::Open | AuthzReason::Allowed => None,
-            AuthzReason::Denied
-            | AuthzReason::NoRuleMatches
-            | AuthzReason::ClaimsDiffer
-            | AuthzReason::Token(TokenError::NotHttp) => Some(Code::AccessDenied),
-            AuthzReason::Token(_) => Some(Code::JwtRequired),
-            AuthzReason::Unreadable => Some(Code::PolicyUnreadable),
-            AuthzReason::NotExported => Some(Code::NotExported),
-            AuthzReason::PathAmbiguous | AuthzReason::MethodAmbiguous => {
-                Some(Code::RequestMalformed)
-            }
-        }
-    }
-
-    /// The error for the client; `None` if the call is allowed. A denial says how the caller was
-    /// identified.
-    pub fn to_error(&self, caller: &CallerInfo) -> Option<CallError> {
-        let code = self.code()?;
-        let text = match self.reason {
-            // No rule could name this caller, because it has no identity.
-            AuthzReason::NoRuleMatches if caller.identity.is_none() && self.guardrail.is_none() => {
-                let service = self.service;
-                format!("no ALLOW rule of `{service}` admits unauthenticated clients, and {caller}")
-            }
-            AuthzReason::NoRuleMatches if caller.is_edge() => {
-                format!("{self}; {caller}, an edge gateway, which a rule must name in `identities`")
-            }
-            AuthzReason::Denied | AuthzReason::NoRuleMatches => format!("{self}; {caller}"),
-            AuthzReason::Open
-            | AuthzReason::Allowed
-            | AuthzReason::ClaimsDiffer
-            | AuthzReason::Unreadable
-            | AuthzReason::NotExported
-            | AuthzReason::PathAmbiguous
-            | AuthzReason::MethodAmbiguous
-            | AuthzReason::Token(_) => self.to_string(),
-        };
-        Some(CallError::new(code, text))
-    }
-}
-
-impl fmt::Display for AuthzDecision<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let AuthzDecision { service, policy, rule, .. } = self;
-        if let Some(guardrail) = self.guardrail {
-            return write!(f, "`{service}` is denied by {guardrail}");
-        }
-        let policy = policy.map(|name| format!("AccessPolicy `{}/{name}`", service.namespace));
-        let by = match (&policy, rule) {
-            (Some(policy), Some(rule)) => format!(" by rule {rule} of {policy}"),
-            (Some(policy), None) => format!(" by {policy}"),
-            (None, _) => String::new(),
-        };
-        match self.reason {
-            AuthzReason::Open => write!(f, "`{service}` is open: no policy restricts it"),
-            AuthzReason::Allowed => write!(f, "`{service}` is allowed{by}"),
-            AuthzReason::Denied => write!(f, "`{service}` is denied{by}"),
-            AuthzReason::NoRuleMatches => write!(
-                f,
-                "no ALLOW rule of `{service}` matches this caller and request; add a rule to {}",
-                policy.as_deref().unwrap_or("one of its AccessPolicies")
-            ),
-            AuthzReason::ClaimsDiffer => {
-                write!(f, "the token is valid, but no ALLOW rule of `{service}` matches its claims")
-            }
-            AuthzReason::Token(error) => write!(f, "`{service}` needs a token{by}; {error}"),
-            AuthzReason::Unreadable => write!(
-                f,
-                "a policy of `{service}` could not be read by this gateway, so everything is \
-                 denied; upgrade the gateway or change the policy"
-            ),
-            AuthzReason::NotExported => write!(
-                f,
-                "no cluster exports `{service}`; create a ServiceExport for it, or check the name"
-            ),
-            AuthzReason::PathAmbiguous => write!(
-                f,
-                "a policy of `{service}` matches on paths, and this path can be read in more than \
-                 one way; send it without `//`, `.`, `..`, `;` and needless percent-encoding"
-            ),
-            AuthzReason::MethodAmbiguous => write!(
-                f,
-                "a policy of `{service}` matches methods, and this request's method override is \
-                 ambiguous; name one method in `X-HTTP-Method-Override` or `_method`, or none"
-            ),
-        }
-    }
-}
-
 /// Authorizes a call. A gateway reaches this only through [`crate::admission`].
 pub fn authorize<'a>(
     snapshot: &'a Snapshot,
@@ -306,7 +176,7 @@ pub fn local_caller(snapshot: &Snapshot, table: &LocalTable, source: IpAddr) -> 
     let identity = known
         .zip(domain)
         .map(|(caller, domain)| SpiffeId::workload(domain, &caller.namespace, &caller.account));
-    CallerInfo { identity, cluster, address: Some(source.to_canonical()) }
+    CallerInfo { identity, cluster, address: Some(source.to_canonical()), has_certificate: false }
 }
 
 /// An edge gateway must assert its own Gateway as the caller; `edge` is `None` for other peers.
@@ -348,7 +218,12 @@ pub fn verify_peer_caller(
             return Err(CallError::new(Code::CallerForged, text));
         }
     }
-    Ok(CallerInfo { identity: asserted, cluster: peer.clone(), address: None })
+    Ok(CallerInfo {
+        identity: asserted,
+        cluster: peer.clone(),
+        address: None,
+        has_certificate: false,
+    })
 }
 
 fn authorize_service<'a>(
@@ -399,7 +274,9 @@ fn apply_policies<'a>(
     caller: &CallerInfo,
     operation: &Operation<'_>,
 ) -> AuthzDecision<'a> {
-    if let Some(denial) = guardrail::denial(entry, service, caller) {
+    if let Some(denial) = guardrail::denial(entry, service, caller)
+        .or_else(|| requirements::denial(entry, service, caller, operation))
+    {
         return denial;
     }
     let verdict = |allowed, reason| AuthzDecision::new(service, allowed, reason);
@@ -431,11 +308,13 @@ fn apply_policies<'a>(
     }
 }
 
-/// Whether a policy of the service names methods or paths, or needs a token.
+/// Whether a policy of the service needs to see requests.
 pub(crate) fn has_http_rules(snapshot: &Snapshot, service: &ServiceName) -> bool {
     let Some(Access::Policies(entry)) = snapshot.access.get(service) else { return false };
     let mut rules = entry.policies.iter().flat_map(|policy| &policy.rules);
-    entry.uses_tokens() || rules.any(|rule| !rule.to.is_empty())
+    entry.uses_tokens()
+        || entry.requirements.needs_http().is_some()
+        || rules.any(|rule| !rule.to.is_empty())
 }
 
 /// Whether a policy of the service needs a token.
@@ -443,16 +322,12 @@ pub fn uses_tokens(snapshot: &Snapshot, service: &ServiceName) -> bool {
     matches!(snapshot.access.get(service), Some(Access::Policies(entry)) if entry.uses_tokens())
 }
 
-/// The token issuers of the service's enforced policies.
-pub fn providers<'a>(
-    snapshot: &'a Snapshot,
-    service: &ServiceName,
-) -> impl Iterator<Item = &'a JwtProvider> + use<'a> {
-    let entry = match snapshot.access.get(service) {
-        Some(Access::Policies(entry)) => Some(entry),
-        Some(Access::Unreadable) | None => None,
-    };
-    entry.into_iter().flat_map(AccessEntry::providers)
+/// The service's enforced policies, if it has readable ones.
+pub fn entry<'a>(snapshot: &'a Snapshot, service: &ServiceName) -> Option<&'a AccessEntry> {
+    match snapshot.access.get(service)? {
+        Access::Policies(entry) => Some(entry),
+        Access::Unreadable => None,
+    }
 }
 
 fn has_path_rules(entry: &AccessEntry) -> bool {

@@ -11,7 +11,7 @@ use rialto_types::local::LocalTable;
 use rialto_types::resource::service::{AppProtocol, Transport, dns_name};
 use rialto_types::snapshot::{ServiceEntry, Snapshot};
 
-use crate::authorize::{CallerInfo, Operation, audit, authorize, verify_peer_caller};
+use crate::authorize::{AuthzReason, CallerInfo, Operation, audit, authorize, verify_peer_caller};
 use crate::choose::{
     self, CallError, DecisionTrace, FlowKind, HttpRequest, RouteRequest, SEE_EXPLAIN, Stage,
 };
@@ -277,6 +277,12 @@ fn explain_access(
 ) -> Option<CallError> {
     let allowed = caller.and_then(|caller| {
         let verdict = authorize(snapshot, &caller, operation);
+        if verdict.reason == AuthzReason::NoCertificate {
+            let proven = CallerInfo { has_certificate: true, ..caller.clone() };
+            let verdict = authorize(snapshot, &proven, operation);
+            steps
+                .step(Stage::Access, format_args!("with a certificate for this caller, {verdict}"));
+        }
         if verdict.code() == Some(Code::JwtRequired) {
             let http = operation.http.map(|it| HttpRequest { token: BearerToken::ASSUMED, ..it });
             let with_token = authorize(snapshot, &caller, &Operation { http, ..*operation });
@@ -290,6 +296,7 @@ fn explain_access(
             steps.step(Stage::Access, format_args!("{text}"));
             policies::explain_guardrails(snapshot, operation, caller, steps);
             explain_audit(snapshot, caller, operation, steps);
+            policies::explain_requirements(snapshot, operation, steps);
         }
         Err(refusal) => steps.step(Stage::Access, format_args!("{refusal}")),
     }

@@ -166,3 +166,6 @@ pub(crate) const TUNNEL_IDLE_TIMEOUT: Duration = Duration::from_secs(300);
 pub(crate) const PEER_SILENCE_MAX: Duration = Duration::from_secs(10);
 /// No server gives up on a client that has paused for less than this.
 pub(crate) const CLIENT_STALL_MIN: Duration = Duration::from_secs(1);
+
+/// Missing authorizers that one gateway reports. Many services usually share one.
+pub(crate) const AUTHORIZER_FINDINGS_MAX: usize = 8;

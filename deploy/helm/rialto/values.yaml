@@ -196,3 +196,15 @@ backendTls:
   enabled: false
   # A Secret in the release's namespace with `tls.crt` and `tls.key`, which gateways present.
   clientCertificateSecret: ""
+
+# Mutual TLS from workloads to the gateways, on port 9444 of the Service RELEASE-gateway
+# (docs/tasks/caller-certificates.md).
+callerTls:
+  # A Secret in the release's namespace with `tls.crt` and `tls.key`. Setting it opens the port.
+  certificateSecret: ""
+  # A ConfigMap there, and its key with the CAs of the workloads' certificates.
+  caConfigMap: istio-ca-root-cert
+  caKey: root-cert.pem
+  trustDomain: cluster.local
+  # For each SPIFFE ID of another form than Istio's, its `namespace` and `account`.
+  identities: {}

@@ -6,6 +6,8 @@ use std::net::IpAddr;
 use bytes::{BufMut as _, Bytes, BytesMut};
 use rialto_routing::normalize::is_same_header;
 use rialto_types::authorizer::AuthorizerOptions;
+use rialto_types::id::ServiceName;
+use rialto_types::resource::policy::ExternalAuthorizer;
 use rialto_types::resource::route::{HeaderField, HeaderModifier};
 
 use crate::body::{BodyDecoder, BodyOutput};
@@ -17,12 +19,36 @@ use crate::hop::write_header;
 
 mod grpc;
 
+/// Names the caller, or the certificate of an edge's client, as Envoy does.
+pub const CALLER_HEADER: &str = "x-forwarded-client-cert";
+/// Marks a response that a gateway has sent because an authorizer did not approve.
+pub const DENIED_HEADER: &str = "rialto-denied";
+
 #[derive(Debug, PartialEq, Eq)]
 pub enum Decision {
     /// With the changes to the headers of both directions.
-    Allow { request: HeaderModifier, response: HeaderModifier },
-    /// With the response for the client.
-    Deny { status: u16, headers: Vec<HeaderField>, body: Vec<u8> },
+    Allow {
+        request: HeaderModifier,
+        response: HeaderModifier,
+    },
+    Deny(Denial),
+}
+
+/// What the authorizer of an AccessPolicy has said about a request to `service`.
+#[derive(Debug, Clone)]
+pub struct Approval {
+    pub authorizer: ExternalAuthorizer,
+    pub service: ServiceName,
+    pub request: HeaderModifier,
+    pub response: HeaderModifier,
+}
+
+/// The response for a client whose request is denied.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Denial {
+    pub status: u16,
+    pub headers: Vec<HeaderField>,
+    pub body: Vec<u8>,
 }
 
 /// Why a response is no decision.
@@ -46,7 +72,7 @@ pub enum ReplyError {
 pub fn request(
     options: &AuthorizerOptions,
     head: &RequestHead,
-    client: IpAddr,
+    client: Option<IpAddr>,
     body: Vec<u8>,
 ) -> Result<(RequestHead, Bytes), CodecError> {
     let mut out = BytesMut::new();
@@ -103,7 +129,7 @@ pub fn decision(
                 response: HeaderModifier { add, ..HeaderModifier::default() },
             })
         }
-        (false, status) => Ok(Decision::Deny { status, headers: headers()?, body }),
+        (false, status) => Ok(Decision::Deny(Denial { status, headers: headers()?, body })),
     }
 }
 

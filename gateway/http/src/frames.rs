@@ -147,7 +147,7 @@ pub struct FrameEncoder {
 }
 
 impl FrameEncoder {
-    pub(crate) fn push_data(&mut self, data: &[u8]) {
+    pub fn push_data(&mut self, data: &[u8]) {
         if data.is_empty() {
             return;
         }

@@ -26,7 +26,8 @@ impl<'a> CallerGrant<'a> {
         flow: &FlowInfo,
         service: &'a ServiceName,
     ) -> Option<Self> {
-        let may_expire = store.caller_validity() != CallerValidity::Unlimited;
+        let may_expire =
+            store.caller_validity() != CallerValidity::Unlimited && !flow.caller.has_certificate;
         let opened = flow.started.into_std();
         (may_expire && flow.caller.identity.is_some()).then(|| Self {
             store,

@@ -58,7 +58,7 @@ impl Inbound<'_> {
             let admission = AdmissionRequest { shared, call, transport, token };
             let served = pin!(protocol.proxy_to_endpoint(&attempt));
             let served = match check_loop(shared, call, (transport, address)) {
-                Ok(()) => admission.while_permitted(checked_version, port, served).await?,
+                Ok(()) => admission.while_permitted(checked_version, &attempt, served).await?,
                 Err(failed) => Err(failed),
             };
             let AttemptError { failure, reason, rejection, can_replay } = match served {

@@ -314,7 +314,7 @@ impl Outbound<'_> {
             return Ok(Err(failed));
         }
         let served = pin!(protocol.proxy_to_endpoint(&attempt));
-        request.while_permitted(*checked_version, port, served).await
+        request.while_permitted(*checked_version, &attempt, served).await
     }
 
     /// Counts an HTTP request as pending, and adds the routing decision to a sampled trace.
@@ -394,6 +394,7 @@ impl PeerAttempt<'_> {
             backend: is_routed
                 .then(|| Backend { service: chosen.backend.clone(), port: chosen.port }),
             caller: flow.caller.identity.clone(),
+            has_certificate: flow.caller.has_certificate,
             hops: 1,
             flow: flow.id,
             deadline_ms,

@@ -52,13 +52,15 @@ pub(crate) fn verify_caller(
     let claimed = open.caller.clone();
     let verified = authorize::verify_edge_caller(peer.edge.as_ref(), claimed.as_ref())
         .and_then(|()| authorize::verify_peer_caller(&tables.snapshot, &peer.cluster, claimed));
-    verified.map_err(|refusal| {
-        // An authenticated gateway claims a false identity; an operator should investigate that
-        // cluster.
-        tracing::warn!(%peer, reason = %refusal, "caller identity claimed by a peer is not \
+    verified.map(|it| CallerInfo { has_certificate: open.has_certificate, ..it }).map_err(
+        |refusal| {
+            // An authenticated gateway claims a false identity; an operator should investigate that
+            // cluster.
+            tracing::warn!(%peer, reason = %refusal, "caller identity claimed by a peer is not \
              trusted");
-        StreamRefusal::new(RefusalCode::from_code(refusal.code), refusal.text)
-    })
+            StreamRefusal::new(RefusalCode::from_code(refusal.code), refusal.text)
+        },
+    )
 }
 
 /// Refuses a stream that has no flow yet, and counts the refusal.

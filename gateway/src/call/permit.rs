@@ -7,15 +7,17 @@ use std::time::{Duration, Instant};
 
 use futures::FutureExt;
 use futures::future::LocalBoxFuture;
+use rialto_gateway_http::authorizer::{Approval, Decision};
 use rialto_gateway_io::clock;
 use rialto_routing::admission::{self, Admission, Permit, QueuedRequest, RateLimitCharge};
 use rialto_routing::authorize::Call;
+use rialto_routing::authorize::requirements::{self, AuthorizerRef};
 use rialto_routing::failure::refusal::Rejection;
 use rialto_types::error::Code;
 use rialto_types::resource::service::Transport;
 use tokio::time::{sleep, sleep_until};
 
-use super::{CallAbort, CallProtocol, HoldReason, token_without_key};
+use super::{CallAbort, CallProtocol, EndpointAttempt, HoldReason, token_without_key};
 use crate::jwt::RequestToken;
 use crate::observe::FlowInfo;
 use crate::shared::{Tables, WorkerState};
@@ -79,21 +81,22 @@ impl AdmissionRequest<'_> {
         self,
         protocol: &mut impl CallProtocol,
         flow: &FlowInfo,
-        served_by: ServedBy,
+        mut served_by: ServedBy,
         deadline: Option<tokio::time::Instant>,
     ) -> Result<CheckedPermit, CallAbort> {
         let Self { shared, call, transport, token } = self;
         let mut has_waited = false;
-        // A token needs keys only once, so this runs at most twice.
+        // A token needs keys only once, and each authorizer is asked only once.
         loop {
             flow.audit_access(call, shared);
             let now = clock::coarse();
+            let must_ask = shared.tables.with(|it| self.next_authorizer(it, flow).is_some());
             let admission = shared.tables.with(|it| match served_by {
-                ServedBy::Endpoint(charge) => {
+                ServedBy::Endpoint(charge) if !must_ask => {
                     admission::admit(it.view(), call, transport, charge, now)
                 }
-                ServedBy::Fallback(charge) => {
-                    admission::admit_fallback(it.view(), call, charge, now)
+                ServedBy::Endpoint(charge) | ServedBy::Fallback(charge) => {
+                    admission::admit_without_endpoint(it.view(), call, charge, now)
                         .map_or_else(Admission::Refused, |()| Admission::Permit(Permit::default()))
                 }
             });
@@ -111,6 +114,13 @@ impl AdmissionRequest<'_> {
                 }
             };
             let token = match admitted {
+                Ok(_) if must_ask => {
+                    let (ServedBy::Endpoint(charge) | ServedBy::Fallback(charge)) = &mut served_by;
+                    *charge = RateLimitCharge::Paid;
+                    Box::pin(self.get_approval(protocol, flow, deadline)).await?;
+                    has_waited = true;
+                    continue;
+                }
                 Ok(permit) => return Ok(CheckedPermit { permit, checked_version, has_waited }),
                 Err(rejection) => {
                     token_without_key(token, &rejection).ok_or(CallAbort::Rejected(rejection))?
@@ -121,15 +131,54 @@ impl AdmissionRequest<'_> {
         }
     }
 
+    /// An authorizer that has not approved the call yet.
+    fn next_authorizer<'t>(
+        &'t self,
+        tables: &'t Tables,
+        flow: &FlowInfo,
+    ) -> Option<AuthorizerRef<'t>> {
+        requirements::authorizers(&tables.snapshot, &self.call.operation).find(|wanted| {
+            let is_it = |it: &Approval| {
+                (&it.authorizer, &it.service) == (wanted.authorizer, wanted.protected)
+            };
+            !flow.approvals.borrow().iter().any(is_it)
+        })
+    }
+
+    async fn get_approval(
+        self,
+        protocol: &mut impl CallProtocol,
+        flow: &FlowInfo,
+        deadline: Option<tokio::time::Instant>,
+    ) -> Result<(), CallAbort> {
+        let tables = self.shared.tables.current();
+        let Some(asked) = self.next_authorizer(&tables, flow) else { return Ok(()) };
+        let decision = protocol.ask(asked, flow);
+        let decision = hold(protocol, HoldReason::Authorizer, deadline, decision).await?;
+        let (request, response) = match decision.map_err(CallAbort::Rejected)? {
+            Decision::Allow { request, response } => (request, response),
+            Decision::Deny(denial) => return Err(CallAbort::Denied(Box::new(denial))),
+        };
+        let (authorizer, service) = (asked.authorizer.clone(), asked.protected.clone());
+        flow.approvals.borrow_mut().push(Approval { authorizer, service, request, response });
+        Ok(())
+    }
+
     /// Runs an endpoint attempt until it ends or its permit is revoked.
     pub(super) fn while_permitted<F: Future>(
         self,
         checked_version: u64,
-        port: u16,
+        &EndpointAttempt { port, flow, .. }: &EndpointAttempt<'_>,
         attempt: Pin<&mut F>,
     ) -> impl Future<Output = Result<F::Output, CallAbort>> {
         let recheck = move |tables: &Tables| {
-            Ok(admission::recheck(tables.view(), self.call, self.transport, port)?)
+            admission::recheck(tables.view(), self.call, self.transport, port)?;
+            // An approval lasts for the call, even if the authorizer's settings change.
+            if flow.approvals.borrow().is_empty() && self.next_authorizer(tables, flow).is_some() {
+                let text = "the service has a new authorizer; call again";
+                return Err(Rejection::new(Code::AccessDenied, "revoked", text).into());
+            }
+            Ok(())
         };
         until_revoked(self.shared, checked_version, self.token, recheck, attempt)
     }
@@ -204,20 +253,21 @@ pub(super) async fn hold<T>(
 ) -> Result<T, CallAbort> {
     let end = deadline.unwrap_or_else(tokio::time::Instant::now);
     tokio::select! {
-        biased;
-        stopped = protocol.aborted_while_held(why) => Err(stopped),
-        () = sleep_until(end), if deadline.is_some() => {
-            let delayed = "a TrafficPolicy delayed the request beyond the timeout of its route or \
-                 caller; `rialto describe service` shows the policy";
-            let (reason, text) = match why {
-                HoldReason::Queue => ("pending", delayed),
-                HoldReason::Delay | HoldReason::Loss => ("fault", delayed),
-                HoldReason::Keys => {
-                    ("timed_out", "the request timed out while the keys of its token were fetched")
-                }
-            };
-            Err(CallAbort::Rejected(Rejection::new(Code::UpstreamTimeout, reason, text)))
+            biased;
+            stopped = protocol.aborted_while_held(why) => Err(stopped),
+            () = sleep_until(end), if deadline.is_some() => {
+                let delayed = "a TrafficPolicy delayed the request beyond the timeout of its route or \
+                     caller; `rialto describe service` shows the policy";
+                let (reason, text) = match why {
+                    HoldReason::Queue => ("pending", delayed),
+                    HoldReason::Delay | HoldReason::Loss => ("fault", delayed),
+                    HoldReason::Authorizer => ("timed_out", "the request timed out at its authorizer"),
+    HoldReason::Keys => {
+                        ("timed_out", "the request timed out while the keys of its token were fetched")
+                    }
+                };
+                Err(CallAbort::Rejected(Rejection::new(Code::UpstreamTimeout, reason, text)))
+            }
+            done = until => Ok(done),
         }
-        done = until => Ok(done),
-    }
 }

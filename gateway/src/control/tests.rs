@@ -132,6 +132,7 @@ type Running = (SocketAddr, tokio::task::JoinHandle<anyhow::Result<()>>);
 
 async fn start(dir: &Path) -> (Running, CancellationToken) {
     let config = Config {
+        caller_tls: None,
         memory_budget_bytes: None,
         id: Some("g1".parse().expect("valid")),
         data_folder: dir.join("gateway"),

@@ -4,6 +4,7 @@
 use std::net::SocketAddr;
 use std::rc::Rc;
 
+use futures::future::LocalBoxFuture;
 use rialto_gateway_io::memory::MemoryBudget;
 use rialto_gateway_io::socket::tls::SocketTls;
 use rialto_gateway_io::socket::{peek_until, reset_on_drop};
@@ -17,7 +18,7 @@ use tokio::time::timeout;
 
 use super::{ClientChain, EdgeClient, EdgeView};
 use crate::http::HttpContext;
-use crate::ingress::{Downstream, FailedListeners};
+use crate::ingress::{Downstream, FailedListeners, UdpListener};
 use crate::metrics::Side;
 use crate::shared::{FlowGuard, Tables, WorkerState};
 use crate::udp::UdpClient;
@@ -36,6 +37,14 @@ impl Frontend for EdgeFrontend {
 
     fn accept_flow(&self, shared: &Rc<WorkerState>, client: UdpClient) {
         shared.flows.spawn(serve_flow(Rc::clone(shared), client));
+    }
+
+    fn accept_http3(
+        &self,
+        http: Rc<HttpContext>,
+        port: UdpListener,
+    ) -> LocalBoxFuture<'static, ()> {
+        Box::pin(super::http3::serve(http, port))
     }
 
     fn findings(&self, tables: &Tables, failed: &FailedListeners) -> Vec<Finding> {

@@ -130,6 +130,7 @@ impl EdgeConfig {
             reload_drain_time_max: self.reload_drain_time_max,
             certificate_grace: self.certificate_grace,
             caller_grace: None,
+            caller_tls: None,
         }
     }
 }

@@ -3,8 +3,9 @@
 
 use std::net::IpAddr;
 use std::rc::Rc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use rialto_gateway_http::authorizer::CALLER_HEADER;
 use rialto_routing::choose::{self, CallError, RouteFilters};
 use rialto_routing::edge::{
     self, Destination, EdgeAction, EdgeConnection, RequestDecision, RouteLoss,
@@ -20,15 +21,12 @@ use super::{EdgeClient, EdgeView, forwarded, refusal_reason, revocation};
 use crate::access_log::EdgeRecord;
 use crate::call::permit::{Grant, Revocation};
 use crate::http::pipeline::{
-    AUTHORIZER_FAILED, Authorization, ClientInfo, Ended, Request, RequestAbort, RouteResponse,
-    Stage, Step,
+    Authorization, ClientInfo, Ended, Request, RequestAbort, RouteResponse, Stage, Step,
 };
 use crate::http::{CodecError, HttpVersion, LocalResponse, RequestHead, http_request};
 use crate::limits;
 use crate::observe::FlowInfo;
 use crate::shared::{Tables, WorkerState};
-
-const CLIENT_CERTIFICATE: &str = "x-forwarded-client-cert";
 
 impl Stage for EdgeClient {
     fn on_start(&self, _: &WorkerState, _: Option<&RequestHead>, flow: &mut FlowInfo) {
@@ -47,6 +45,7 @@ impl Stage for EdgeClient {
         record(flow).host = Some(host.to_owned());
         view.admit_request(address).map_err(rate_limited)?;
         check_hops(received)?;
+        advertise_http3(view, self.port, host, request);
         let certificate = self.certificate(view).map_err(|_| {
             let text = "the connection has no valid client certificate";
             RequestAbort::Reset(Rejection::new(Code::ClientDenied, "client_certificate", text))
@@ -54,7 +53,7 @@ impl Stage for EdgeClient {
         // Rules match on what the service will get, never on what a client has forged.
         record(flow).request_id = Some(request.edit_head(|head| {
             forwarded::replace(head, address, scheme, host);
-            certificate.inspect(|it| head.add_header(CLIENT_CERTIFICATE, it.as_bytes()));
+            certificate.inspect(|it| head.add_header(CALLER_HEADER, it.as_bytes()));
             forwarded::ensure_request_id(head)
         }));
         let head = request.head;
@@ -84,9 +83,8 @@ impl Stage for EdgeClient {
         // A browser's choice of HTTP/2 says nothing about the backend, but gRPC needs it.
         let is_http2 = received.version() == HttpVersion::Http2 && received.is_grpc();
         let listener = Some(view.router.dialled(listener, &http));
-        let opened = request.downstream.opened;
         request.downstream =
-            ClientInfo { address, opened, service, endpoint: None, port, is_http2, listener };
+            ClientInfo { address, service, port, is_http2, listener, ..request.downstream };
         Ok(())
     }
 
@@ -99,7 +97,7 @@ impl Stage for EdgeClient {
         forwarded::replace(&mut head, address, scheme, host);
         forwarded::ensure_request_id(&mut head);
         let certificate = self.certificate(EdgeView::of(tables)).map_err(revocation)?;
-        certificate.inspect(|it| head.add_header(CLIENT_CERTIFICATE, it.as_bytes()));
+        certificate.inspect(|it| head.add_header(CALLER_HEADER, it.as_bytes()));
         let headers: Vec<_> = head.headers().end_to_end().collect();
         let http = http_request(&head, &headers);
         let backend = Destination { service, port };
@@ -112,13 +110,7 @@ impl Stage for EdgeClient {
         router.recheck_request(connection, protocol, host, http, backend).map_err(revocation)
     }
 
-    fn on_end(&self, request: &Request<'_>, ended: &mut Ended<'_>) {
-        if let Err(RequestAbort::Local(LocalResponse { reason: AUTHORIZER_FAILED, text, .. })) =
-            ended.outcome
-            && let Some(service) = request.authorization.as_ref().map(|it| it.service.clone())
-        {
-            self.state.authorizer_failures.lock().insert(service, (Instant::now(), text.clone()));
-        }
+    fn on_end(&self, _: &Request<'_>, ended: &mut Ended<'_>) {
         if let Err(RequestAbort::Local(response)) = ended.outcome
             && let code = edge::http_error_code(response.code)
             && code != response.code
@@ -134,6 +126,15 @@ impl Stage for EdgeClient {
 fn authorization<'a>(authorizer: &'a Authorizer, asked: &'a RequestHead) -> Rc<Authorization<'a>> {
     let (service, port) = authorizer.target.in_view().expect("a table has only valid authorizers");
     Rc::new(Authorization { service, port, options: &authorizer.options, asked })
+}
+
+/// RFC 7838. The listener's port may differ from the one that the client dialled.
+fn advertise_http3(view: &EdgeView, port: u16, host: &str, request: &mut Request<'_>) {
+    if view.http3_ports.contains(&port) {
+        let port = host.rsplit_once(':').and_then(|(_, it)| it.parse().ok()).unwrap_or(443_u16);
+        let header = HeaderField { name: "alt-svc".into(), value: format!("h3=\":{port}\"") };
+        request.response_headers.get_or_insert_default().to_mut().set.push(header);
+    }
 }
 
 fn check_hops(received: &RequestHead) -> Step {

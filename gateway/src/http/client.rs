@@ -176,6 +176,7 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
         }
         let ClientInfo { address, opened, service, port, .. } = self.downstream;
         let caller = self.http.shared.tables.unless_expired(self.caller.clone(), opened);
+        let caller = caller.with_certificate(self.downstream.identity);
         let mut flow = FlowInfo::outbound(caller, address, service.clone(), port, rand::random());
         pipeline::stages(self.first).for_each(|it| it.on_start(&self.http.shared, head, &mut flow));
         (tables, flow)

@@ -12,7 +12,7 @@ use rialto_types::error::Chain;
 use rialto_types::resource::service::Transport;
 
 use super::alarm::LazyAlarm;
-use super::exchange::{ExchangeError, ExchangeOptions, ProxyRequest, Response};
+use super::exchange::{ExchangeError, ExchangeOptions, ProxyRequest, RequestOptions, Response};
 use super::transport::{ChunkSink, ChunkSource};
 use super::upstream::{self, UpstreamConnection};
 use super::{HttpContext, policy};
@@ -72,13 +72,18 @@ impl<'a> EndpointCall<'a> {
         let shared = &http.shared;
         let observer = attempt.flow.observer(Some(attempt.permit.adaptive()));
         let call = call::as_call(attempt.flow, Some(policy::request_view(head)));
+        let changes = policy::response_changes(attempt.flow, options.request.changes);
+        let approved = changes
+            .as_deref()
+            .map(|it| Box::new(RequestOptions { changes: Some(it), ..*options.request }));
         let options = ExchangeOptions {
+            request: approved.as_deref().unwrap_or(options.request),
             observer: Some(&observer),
             idle_max: attempt.permit.idle_timeout(),
             throttle: Some(&Throttle { shared, call }),
             ..*options
         };
-        let identified = policy::with_claims(shared, head, attempt.flow);
+        let identified = policy::with_identity(shared, head, attempt.flow, call.operation);
         let message = (identified.as_deref().unwrap_or(head), request);
         let pool = &http.upstreams;
         let served =

@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use bytes::Buf;
 use futures::FutureExt;
+use rialto_gateway_http::authorizer::DENIED_HEADER;
 use rialto_gateway_http::chunks::Chunks;
 use rialto_gateway_http::error::CodecError;
 use rialto_gateway_http::head::{
@@ -181,6 +182,8 @@ pub(crate) struct Response {
     /// Whether request and response were consumed exactly, so that the upstream connection has no
     /// leftover bytes that could reach another client.
     pub(crate) is_reusable: bool,
+    /// Whether a peer gateway has responded for an authorizer.
+    pub(crate) is_denial: bool,
 }
 
 /// Why the client did not get a complete response.
@@ -342,6 +345,7 @@ async fn download(
     }
     let grpc_status = head.grpc_status();
     check_retry(&head, grpc_status, progress, options)?;
+    let is_denial = is_denial(&head);
     let framing = head.framing(options.request.is_head_request);
     let client_framing = convert::client_framing(&head, framing, options.request);
     let keep_alive = options.request.keep_alive
@@ -386,8 +390,14 @@ async fn download(
         grpc_status: transfer.body.grpc_status().or(grpc_status),
         body_bytes: transfer.body.body_bytes(),
         keep_alive,
+        is_denial,
         is_reusable: transfer.is_exact && is_persistent && progress.uploaded.get(),
     })
+}
+
+/// A denial closes its stream, which spares other responses the search.
+fn is_denial(head: &ResponseHead) -> bool {
+    !head.is_persistent() && head.headers().value(DENIED_HEADER.as_bytes()).is_some()
 }
 
 /// A gRPC call that fails before its first message has its status in the headers.
@@ -399,6 +409,7 @@ fn check_retry(
 ) -> Result<(), ExchangeError> {
     let status = grpc_status.map_or(head.status(), http_status_of_grpc);
     if progress.can_replay.get()
+        && !is_denial(head)
         && options.should_retry.is_some_and(|should_retry| should_retry(status))
     {
         return Err(ExchangeError::RetriableStatus(status));

@@ -6,6 +6,7 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 
+use rialto_gateway_http::authorizer::DENIED_HEADER;
 use rialto_gateway_http::chunks::Chunks;
 use rialto_gateway_http::head::{Framing, RequestHead};
 use rialto_gateway_http::hop::ClientConnection;
@@ -16,12 +17,14 @@ use rialto_gateway_tunnel::header::{
 use rialto_gateway_tunnel::pool::PeerId;
 use rialto_gateway_tunnel::{RecvStream, ResetCode, SendStream};
 use rialto_routing::authorize::CallerInfo;
+use rialto_routing::authorize::requirements::AuthorizerRef;
 use rialto_routing::choose;
 use rialto_routing::choose::affinity::EndpointId;
 use rialto_routing::failure::refusal::Rejection;
 use rialto_routing::failure::retry;
 use rialto_types::error::{Chain, Code};
 use rialto_types::format::Format;
+use rialto_types::resource::route::HeaderField;
 use tokio::time::Instant;
 
 use super::alarm::LazyAlarm;
@@ -32,14 +35,16 @@ use super::exchange::{
     Truncation,
 };
 use super::local_response::LocalResponse;
-use super::pipeline::default_host;
+use super::pipeline::{ask_for_policy, default_host};
 use super::session::SessionHeaders;
 use super::transport::{ChunkSink, ChunkSource as _, TunnelSink, TunnelSource, wait_closed};
 use super::{HttpContext, ResponseStatus, policy, propagation};
 use crate::access_log::HttpRecord;
 use crate::call::inbound::Inbound;
 use crate::call::peer::{self, AdmittedStream};
-use crate::call::{AttemptError, CallAbort, CallProtocol, EndpointAttempt, HoldReason};
+use crate::call::{
+    AttemptError, CallAbort, CallProtocol, EndpointAttempt, HoldReason, PendingDecision,
+};
 use crate::jwt::RequestToken;
 use crate::limits;
 use crate::observe::FlowInfo;
@@ -48,7 +53,7 @@ use crate::shared::{FlowGuard, Tables};
 /// Serves the requests on a stream. The first one is already admitted. The stream is boxed, or
 /// the future would keep room for a second copy of it, and prefetch that for every request.
 pub(crate) async fn serve(
-    http: &HttpContext,
+    http: &Rc<HttpContext>,
     peer: &PeerId,
     stream: Box<(AdmittedStream, SendStream, RecvStream)>,
 ) {
@@ -109,7 +114,7 @@ enum StreamAction {
 
 /// A peer gateway's stream, with the state shared by its requests.
 struct InboundHttpStream<'a> {
-    http: &'a HttpContext,
+    http: &'a Rc<HttpContext>,
     /// The tables against which the caller was verified.
     tables: Rc<Tables>,
     /// The stream header, updated with the current request's flow id and deadline.
@@ -226,6 +231,11 @@ impl InboundHttpStream<'_> {
             flow.mark_abandoned();
             return ResponseStatus::default();
         }
+        // The request was accepted while it was held.
+        if let CallAbort::Denied(denial) = abort {
+            source.stream.stop(ResetCode::Cancelled);
+            return send_local_response(flow, head, sink, denial.into()).await;
+        }
         let rejection = abort.into_rejection();
         // An older gateway would make neither `Retry-After` nor a 401 out of a refusal.
         let is_new = rejection.retry_after.is_some() || rejection.code == Code::JwtRequired;
@@ -249,7 +259,7 @@ impl InboundHttpStream<'_> {
 
 /// One HTTP request, which [`Inbound::run`] proxies to an endpoint through [`CallProtocol`].
 struct InboundRequest<'a, 't> {
-    http: &'a HttpContext,
+    http: &'a Rc<HttpContext>,
     head: &'a RequestHead,
     mode: StreamMode,
     sends_endpoint_header: bool,
@@ -308,6 +318,10 @@ impl CallProtocol for InboundRequest<'_, '_> {
             Err(ExchangeError::NotSent) if self.request.can_replay() => Err(not_connected()),
             result => Ok(result),
         }
+    }
+
+    fn ask(&self, asked: AuthorizerRef<'_>, flow: &FlowInfo) -> PendingDecision {
+        ask_for_policy(self.http, asked, self.head, flow)
     }
 
     async fn aborted_while_held(&mut self, _: HoldReason) -> CallAbort {
@@ -426,8 +440,11 @@ async fn send_local_response(
     sink: &mut TunnelSink,
     reply: LocalResponse,
 ) -> ResponseStatus {
-    let reply = reply.for_caller(&flow.caller);
+    let mut reply = reply.for_caller(&flow.caller);
     flow.record_failure(reply.code, reply.reason);
+    if reply.code == Code::ClientDenied {
+        reply.headers.push(HeaderField { name: DENIED_HEADER.into(), value: reply.reason.into() });
+    }
     let mut out = Chunks::from(reply.encode(ClientConnection::Close, Some(head)));
     if sink.write(&mut out).await.is_err() {
         return ResponseStatus::default();

@@ -2,6 +2,7 @@
 //! do.
 
 use bytes::Bytes;
+use rialto_gateway_http::authorizer::Denial;
 use rialto_gateway_http::error::CodecError;
 use rialto_gateway_http::grpc;
 use rialto_gateway_http::head::{RequestHead, reason_phrase};
@@ -26,6 +27,8 @@ pub(crate) struct LocalResponse {
     pub(crate) retry_after_s: Option<u32>,
     /// A fallback's static response, which replaces the code and text.
     pub(crate) fallback: Option<FixedResponse>,
+    /// An authorizer's response, which does so too.
+    pub(crate) denial: Option<Box<Denial>>,
     /// Headers that the route adds.
     pub(crate) headers: Vec<HeaderField>,
 }
@@ -40,6 +43,7 @@ impl LocalResponse {
             text: text.into(),
             retry_after_s: is_busy.then_some(limits::OVERLOADED_RETRY_AFTER_S),
             fallback: None,
+            denial: None,
             headers: Vec::new(),
         }
     }
@@ -87,6 +91,15 @@ impl LocalResponse {
         if let Some(call) = request.filter(|request| request.is_grpc()) {
             return self.encode_for_grpc(connection.header(), call);
         }
+        if let Some((denial, request)) = self.denial.as_deref().zip(request) {
+            let Denial { status, mut headers, body } = denial.clone();
+            if !body.is_empty() && headers.iter().all(|it| it.name != "content-type") {
+                headers
+                    .push(HeaderField { name: "content-type".into(), value: "text/plain".into() });
+            }
+            headers.extend(self.headers.iter().cloned());
+            return RouteResponse { status, headers, body }.encode(connection, request);
+        }
         let (kind, body) = match &self.fallback {
             Some(configured) => (&*configured.content_type, configured.body.clone()),
             None => ("text/plain; charset=utf-8", format!("{} {}\n", self.code, self.text)),
@@ -115,8 +128,18 @@ impl LocalResponse {
 
     /// Encodes a trailers-only gRPC response.
     fn encode_for_grpc(&self, closing: &str, call: &RequestHead) -> Bytes {
-        let text = grpc::encode_message(&format!("{} {}", self.code, self.text));
-        let status = grpc::status_from_http(self.status);
+        let text = grpc::encode_message(&match &self.denial {
+            Some(denial) => String::from_utf8_lossy(&denial.body)
+                .chars()
+                .take(limits::DENIAL_MESSAGE_CHARS_MAX)
+                .collect(),
+            None => format!("{} {}", self.code, self.text),
+        });
+        let status = grpc::status_from_http(if self.status == 200 && self.denial.is_some() {
+            403
+        } else {
+            self.status
+        });
         // gRPC-Web clients reject a response whose content type differs from their request's.
         let mut headers = call.headers().end_to_end();
         let kind = headers.find(|(name, _)| name.eq_ignore_ascii_case("content-type"));
@@ -149,8 +172,52 @@ impl From<Rejection> for LocalResponse {
     }
 }
 
+impl From<Box<Denial>> for LocalResponse {
+    fn from(denial: Box<Denial>) -> Self {
+        Self {
+            status: denial.status,
+            denial: Some(denial),
+            ..Self::new(Code::ClientDenied, "authorizer_denied", "")
+        }
+    }
+}
+
+/// A response of a stage that is no error, such as a redirect or a CORS preflight response.
+pub(crate) struct RouteResponse {
+    pub(crate) status: u16,
+    pub(crate) headers: Vec<HeaderField>,
+    pub(crate) body: Vec<u8>,
+}
+
+impl RouteResponse {
+    pub(crate) fn new(status: u16, headers: Vec<HeaderField>) -> Self {
+        Self { status, headers, body: Vec::new() }
+    }
+
+    /// A `Location` among the rule's `headers` wins.
+    pub(crate) fn redirect(status: u16, location: String, mut headers: Vec<HeaderField>) -> Self {
+        if !headers.iter().any(|field| field.name.eq_ignore_ascii_case("location")) {
+            headers.insert(0, HeaderField { name: "location".into(), value: location });
+        }
+        Self::new(status, headers)
+    }
+
+    pub(crate) fn encode(&self, connection: ClientConnection, request: &RequestHead) -> Bytes {
+        let Self { status, body, .. } = self;
+        let phrase = if (300..400).contains(status) { "Redirect" } else { reason_phrase(*status) };
+        // RFC 9110, section 8.6.
+        let has_body = !matches!(status, 204 | 304);
+        let length =
+            if has_body { format!("content-length: {}\r\n", body.len()) } else { String::new() };
+        let (closing, headers) = (connection.header(), format_headers(&self.headers));
+        let head = format!("HTTP/1.1 {status} {phrase}\r\n{closing}{headers}{length}\r\n");
+        let body = if has_body && !request.is_head_request() { &body[..] } else { &[] };
+        [head.as_bytes(), body].concat().into()
+    }
+}
+
 /// Formats headers as HTTP/1.1 header lines.
-pub(super) fn format_headers<'a>(headers: impl IntoIterator<Item = &'a HeaderField>) -> String {
+fn format_headers<'a>(headers: impl IntoIterator<Item = &'a HeaderField>) -> String {
     headers.into_iter().map(|field| format!("{}: {}\r\n", field.name, field.value)).collect()
 }
 

@@ -47,6 +47,7 @@ pub(crate) async fn serve(
         let endpoint = incoming.endpoint.as_ref();
         let downstream = ClientInfo {
             address,
+            identity: incoming.identity.as_ref(),
             opened: clock::coarse(),
             service,
             endpoint,

@@ -24,7 +24,7 @@ use rialto_routing::admission::RateLimitCharge;
 use rialto_routing::choose::{self, HttpRequest, RouteFilters};
 use rialto_routing::failure::retry::{Retries, RetryKind};
 
-use rialto_types::id::{EndpointName, ServiceName};
+use rialto_types::id::{EndpointName, ServiceName, SpiffeId};
 use rialto_types::resource::route::{HeaderModifier, HttpRetry, Scheme};
 use rialto_types::snapshot::MirrorEntry;
 use rialto_wire::identity;
@@ -47,11 +47,12 @@ mod mirror;
 mod route;
 mod side_request;
 
+pub(crate) use super::local_response::RouteResponse;
 use attempt::OutboundRequest;
 pub(crate) use attempt::RequestAbort;
 pub(super) use attempt::RequestIo;
-pub(crate) use authorization::{AUTHORIZER_FAILED, Authorization};
-pub(crate) use route::RouteResponse;
+pub(crate) use authorization::Authorization;
+pub(super) use authorization::ask_for_policy;
 pub(super) use route::default_host;
 use side_request::SidePurpose;
 
@@ -107,6 +108,8 @@ pub(crate) struct Ended<'a> {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ClientInfo<'a> {
     pub(crate) address: IpAddr,
+    /// Set if a certificate identifies it.
+    pub(crate) identity: Option<&'a SpiffeId>,
     /// When the client connected.
     pub(crate) opened: Instant,
     pub(crate) service: &'a ServiceName,
@@ -145,7 +148,7 @@ pub(crate) struct Request<'a> {
     /// These two apply if they are shorter than those of the service's route.
     pub(crate) timeout: Option<Duration>,
     pub(crate) attempt_timeout: Option<Duration>,
-    response_headers: Option<Cow<'a, HeaderModifier>>,
+    pub(crate) response_headers: Option<Cow<'a, HeaderModifier>>,
     /// Each with the head as it was after the rule that names the mirror.
     mirrors: Vec<(&'a MirrorEntry, &'a RequestHead)>,
 }

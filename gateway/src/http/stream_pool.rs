@@ -24,6 +24,7 @@ pub(super) struct PoolKey {
     pub(super) backend: ServiceName,
     pub(super) backend_port: u16,
     pub(super) caller: Option<SpiffeId>,
+    pub(super) has_certificate: bool,
     pub(super) affinity: Option<u64>,
     pub(super) is_http2: bool,
 }

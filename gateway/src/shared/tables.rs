@@ -43,6 +43,8 @@ pub(crate) trait FrontendTable: Any + Debug + Send + Sync {
 
     /// The name that stands in for a call's service until one is selected, and the addresses.
     fn listeners(&self) -> (&ServiceName, Vec<(Transport, SocketAddr)>);
+
+    fn has_http3(&self, port: u16) -> bool;
 }
 
 impl Tables {
@@ -79,6 +81,7 @@ impl Tables {
             identity: Some(frontend.caller().clone()),
             cluster: self.local.cluster.clone(),
             address: Some(source.to_canonical()),
+            has_certificate: false,
         }
     }
 }

@@ -7,6 +7,7 @@
 use std::cell::Cell;
 
 use rialto_gateway_io::socket::peek_until;
+use rialto_gateway_io::socket::tls::SocketTls;
 use rialto_gateway_tunnel::RecvStream;
 use rialto_routing::detect;
 use rialto_types::id::ServiceName;
@@ -60,13 +61,13 @@ impl Detection {
     pub(super) async fn may_be_http(
         &self,
         shared: &WorkerState,
-        client: &TcpStream,
+        (client, tls): (&TcpStream, Option<&SocketTls>),
         server: Option<ServerStream<'_>>,
     ) -> bool {
         let Some(server) = server else { return !self.server_speaks_first() };
         let is_http = tokio::select! {
             biased;
-            is_http = client_sends_http(client) => is_http,
+            is_http = client_sends_http(client, tls) => is_http,
             is_http = server.sends_http() => {
                 self.server_speaks_first.set(is_http == Some(false));
                 is_http
@@ -83,7 +84,12 @@ impl Detection {
 pub(crate) const NOT_HTTP: &str = "it does not start with HTTP in clear text";
 
 /// `None` if the client closes its side before that is known.
-pub(crate) async fn client_sends_http(client: &TcpStream) -> Option<bool> {
+pub(crate) async fn client_sends_http(client: &TcpStream, tls: Option<&SocketTls>) -> Option<bool> {
+    if let Some(tls) = tls {
+        // Only the first record can be seen. If it leaves doubt, the HTTP parser decides.
+        let first = Box::pin(tls.peek(client)).await.ok().filter(|it| !it.is_empty())?;
+        return detect::is_http(&first).or(Some(true));
+    }
     let is_full = |first: &[u8]| (first.len() == limits::DETECT_BYTES_MAX).then_some(true);
     let classify = |first: &[u8]| detect::is_http(first).or(is_full(first));
     peek_until(client, limits::DETECT_BYTES_MAX, classify).await.ok().flatten()

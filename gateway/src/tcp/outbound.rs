@@ -33,10 +33,11 @@ pub(crate) async fn serve(
     detection: Option<&Detection>,
     grant: Option<&dyn Grant>,
 ) -> Option<Downstream> {
-    let Downstream { mut stream, source, service, endpoint, port, tls: terminated } = incoming;
+    let Downstream { mut stream, source, service, endpoint, port, tls: terminated, identity } =
+        incoming;
     let tls = terminated.as_deref();
     let tables = shared.tables.current();
-    let caller = shared.tables.new_caller(source.ip());
+    let caller = shared.tables.new_caller(source.ip()).with_certificate(identity.as_ref());
     let mut flow = FlowInfo::outbound(caller, source.ip(), service.clone(), port, rand::random());
     let is_routed = tls.is_none() && endpoint.is_none();
     let mut hello = match is_routed && choose::reads_server_name(&tables.snapshot, &service, port) {
@@ -83,13 +84,21 @@ pub(crate) async fn serve(
     flow.bytes = ByteCounts { from_client: bytes.read.get(), to_client: bytes.written.get() };
     flow.end(shared);
     let stream = client.stream;
-    may_be_http.then_some(Downstream { stream, source, service, endpoint, port, tls: terminated })
+    may_be_http.then_some(Downstream {
+        stream,
+        source,
+        service,
+        endpoint,
+        port,
+        tls: terminated,
+        identity,
+    })
 }
 
 struct OutboundTcp<'a> {
     shared: &'a WorkerState,
     stream: TcpStream,
-    /// Set if an edge terminates the client's TLS.
+    /// Set if this gateway terminates the client's TLS.
     tls: Option<&'a SocketTls>,
     hello: &'a TlsPreread,
     detection: Option<&'a Detection>,
@@ -110,7 +119,7 @@ impl OutboundTcp<'_> {
 
     async fn may_be_http(&self, server: Option<ServerStream<'_>>) -> bool {
         let Some(detection) = self.detection else { return false };
-        detection.may_be_http(self.shared, &self.stream, server).await
+        detection.may_be_http(self.shared, (&self.stream, self.tls), server).await
     }
 }
 

@@ -15,6 +15,7 @@ use tokio::task::LocalSet;
 
 use super::{Frontend, Worker};
 use crate::access_log::AccessLog;
+use crate::caller_tls::CallerTls;
 use crate::config::CaptureMode;
 use crate::jwt::KeyStore;
 use crate::metrics::Metrics;
@@ -69,6 +70,7 @@ pub(crate) struct WorkerOptions {
     pub(crate) tunnel: TunnelOptions,
     pub(crate) sends_early_data: bool,
     pub(crate) capture: CaptureMode,
+    pub(crate) caller_tls: Option<Arc<CallerTls>>,
     pub(crate) frontend: Option<&'static dyn Frontend>,
     pub(crate) http: rialto_gateway_http::config::HttpConfig,
     pub(crate) cluster: ClusterName,
@@ -92,6 +94,7 @@ impl WorkerOptions {
             access_log: self.access_log.for_worker(),
             tracer: self.tracer.as_ref().map(Tracer::for_worker),
             keys: Arc::clone(&self.keys),
+            caller_tls: self.caller_tls.clone(),
             ..*self
         }
     }

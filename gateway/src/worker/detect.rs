@@ -78,7 +78,10 @@ impl ProtocolDetector {
         shared: &WorkerState,
         client: &Downstream,
     ) -> DetectedProtocol {
-        let sniffing = timeout(limits::HTTP_CLIENT_IDLE, client_sends_http(&client.stream));
+        let sniffing = timeout(
+            limits::HTTP_CLIENT_IDLE,
+            client_sends_http(&client.stream, client.tls.as_deref()),
+        );
         let is_http = tokio::select! {
             is_http = sniffing => is_http,
             () = shared.flows.reached(DrainPhase::Stopping) => return DetectedProtocol::Http,
@@ -86,7 +89,7 @@ impl ProtocolDetector {
         match is_http {
             Ok(Some(true)) => {
                 let mut first = [0; http::SNIFF_BYTES];
-                let count = client.stream.peek(&mut first).await.unwrap_or(0);
+                let count = client.peek(&mut first).await.unwrap_or(0);
                 if is_http2_for_old_peer(shared, client, &first[..count]) {
                     return self.pass_uninspected(shared, client, OLD_PEER);
                 }
@@ -135,7 +138,7 @@ fn protocol_of(shared: &WorkerState, client: &Downstream) -> AppProtocol {
 async fn sniff_protocol(shared: &WorkerState, client: &Downstream) -> DetectedProtocol {
     let mut first = [0; http::SNIFF_BYTES];
     let peeked = tokio::select! {
-        peeked = timeout(limits::HTTP_CLIENT_IDLE, client.stream.peek(&mut first)) => peeked,
+        peeked = timeout(limits::HTTP_CLIENT_IDLE, client.peek(&mut first)) => peeked,
         () = shared.flows.reached(DrainPhase::Stopping) => return DetectedProtocol::Http,
     };
     let Ok(Ok(count)) = peeked else { return DetectedProtocol::Http };

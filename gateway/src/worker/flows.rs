@@ -4,6 +4,7 @@ use std::fmt::Debug;
 use std::pin::pin;
 use std::rc::Rc;
 
+use futures::future::LocalBoxFuture;
 use rialto_gateway_io::prefetch::prefetched;
 use rialto_gateway_io::socket::reset_on_drop;
 use rialto_gateway_tunnel::header::{
@@ -20,7 +21,7 @@ use super::detect::DetectedProtocol;
 use crate::call::peer;
 use crate::config::CaptureMode;
 use crate::http::HttpContext;
-use crate::ingress::{Downstream, FailedListeners, UdpListener};
+use crate::ingress::{BY_SERVER_NAME, Downstream, FailedListeners, UdpListener};
 use crate::metrics::Side;
 use crate::shared::{FlowGuard, Tables, WorkerState};
 use crate::{http, limits, tcp, udp};
@@ -33,6 +34,10 @@ pub(crate) trait Frontend: Debug + Sync {
 
     /// Spawns the flow's task.
     fn accept_flow(&self, shared: &Rc<WorkerState>, client: udp::UdpClient);
+
+    /// Serves a UDP socket's clients. Dropping the future stops only the accepting.
+    fn accept_http3(&self, http: Rc<HttpContext>, port: UdpListener)
+    -> LocalBoxFuture<'static, ()>;
 
     fn findings(&self, tables: &Tables, failed: &FailedListeners) -> Vec<Finding>;
 }
@@ -59,6 +64,12 @@ impl Worker {
             return frontend.accept_connection(&self.http, client, guard);
         }
         let worker = Rc::clone(self);
+        if let Some(tls) = self.caller_tls.clone().filter(|_| client.port == BY_SERVER_NAME) {
+            return shared.flows.spawn(async move {
+                tls.serve(&worker.shared, client, async |it| worker.serve_workload(it).await).await;
+                drop(guard);
+            });
+        }
         self.clients.submit((client, guard), || shared.flows.spawn(worker.serve_clients()));
     }
 
@@ -74,7 +85,7 @@ impl Worker {
         let _call = shared.begin_call(&client.service);
         // Only in Kubernetes: pods come and go constantly, while a static file lists its
         // callers in advance.
-        if self.capture == CaptureMode::Ports {
+        if self.capture == CaptureMode::Ports && client.identity.is_none() {
             shared.tables.wait_for_caller(client.source.ip()).await;
         }
         let mut protocol = detector.detect(shared, &client).await;
@@ -164,6 +175,19 @@ async fn relay(
     if let Err(error) = shared.pool.relay((send, recv), to_target, count).await {
         tracing::debug!(%source, %error, "a relayed connection broke");
     }
+}
+
+pub(super) fn udp_spawner(
+    http: Rc<HttpContext>,
+    capture: CaptureMode,
+    frontend: Option<&'static dyn Frontend>,
+) -> Rc<dyn Fn(UdpListener) -> AbortHandle> {
+    Rc::new(move |port| match frontend.filter(|_| port.port == BY_SERVER_NAME) {
+        Some(frontend) => {
+            tokio::task::spawn_local(frontend.accept_http3(Rc::clone(&http), port)).abort_handle()
+        }
+        None => spawn_udp(&http.shared, capture, frontend, port),
+    })
 }
 
 /// Serves the datagrams for a service's port, each client's in a task of its own.

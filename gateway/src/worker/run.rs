@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use rialto_gateway_tunnel::pool::ConnectionReport;
 use rialto_routing::admission::rate;
+use rialto_routing::authorize::requirements;
 use rialto_routing::health::{self, HealthEvent};
 use rialto_routing::imports;
 use rialto_types::finding::{Finding, FindingLevel};
@@ -140,6 +141,9 @@ impl Worker {
             findings.extend(missing_load_finding(unreported));
             findings.extend(self.shared.pool.endpoint().paths.findings(&self.gateway));
             findings.extend(self.shared.tokens.keys.findings());
+            findings.extend(self.caller_tls.as_ref().and_then(|it| it.finding()));
+            findings.extend(self.shared.metrics.recent_failures.findings());
+            findings.extend(requirements::missing_authorizers(&tables.snapshot, &tables.local));
             findings.extend(self.shared.metrics.endpoint_tls.findings(&tables.local.tls));
             findings.extend(self.shared.metrics.memory.finding());
             findings.extend(self.shared.metrics.shared_addresses.borrow().clone());

@@ -317,6 +317,7 @@ async fn a_peer_cannot_assert_a_caller_identity_of_another_cluster() {
             port: PORT,
             backend: None,
             caller: Some(forged),
+            has_certificate: false,
             hops: 1,
             flow: 1,
             deadline_ms: None,
@@ -719,6 +720,7 @@ impl World {
                 TunnelOptions { transports: self.transports, ..TunnelOptions::new(any) };
             tunnel.quic.outage_max = self.outage_max;
             let worker = Worker::new(WorkerOptions {
+                caller_tls: None,
                 group: WorkerGroup { index: number, others, connections: connections.clone() },
                 gateway: component.id.clone(),
                 identity: identity.clone(),
@@ -906,7 +908,15 @@ pub(crate) async fn connect_pair(
     socket.bind((caller, 0).into()).expect("all of 127.0.0.0/8 is this machine");
     let (client, accepted) = tokio::join!(socket.connect(address), listener.accept());
     let (stream, source) = accepted.expect("accepts");
-    let outbound = Downstream { stream, source, service, port: PORT, tls: None, endpoint: None };
+    let outbound = Downstream {
+        stream,
+        source,
+        service,
+        port: PORT,
+        tls: None,
+        endpoint: None,
+        identity: None,
+    };
     worker.serve_client(outbound);
     client.expect("connects")
 }

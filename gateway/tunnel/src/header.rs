@@ -60,6 +60,7 @@ const FIELD_AFFINITY: u8 = 11;
 const FIELD_KEEP_ALIVE: u8 = 12;
 const FIELD_HTTP2: u8 = 13;
 const FIELD_HOSTNAME: u8 = 14 | CRITICAL;
+const FIELD_CERTIFICATE: u8 = 15;
 
 const FIELD_CODE: u8 = 1 | CRITICAL;
 const FIELD_REASON: u8 = 2;
@@ -122,6 +123,8 @@ pub struct OpenHeader {
     pub backend: Option<Backend>,
     /// The caller's identity, if the source gateway knows it.
     pub caller: Option<SpiffeId>,
+    /// Whether the caller has proven that identity with a certificate.
+    pub has_certificate: bool,
     /// Gateways passed so far. `TUNNEL_HOPS_MAX` ends forwarding loops.
     pub hops: u8,
     /// The flow ID for logs, the same on every gateway.
@@ -158,6 +161,9 @@ impl OpenHeader {
         if let Some(caller) = &self.caller {
             writer.field(FIELD_CALLER, caller.as_str().as_bytes());
         }
+        if self.has_certificate {
+            writer.field(FIELD_CERTIFICATE, &[]);
+        }
         writer.field(FIELD_HOPS, &[self.hops]);
         writer.field(FIELD_FLOW, &self.flow.to_be_bytes());
         if let Some(deadline_ms) = self.deadline_ms {
@@ -193,11 +199,13 @@ impl OpenHeader {
         let mut flow = 0;
         let mut is_reusable = false;
         let mut is_http2 = false;
+        let mut has_certificate = false;
         while let Some((field, value)) = next_field(&mut fields, &mut seen)? {
             match field {
                 FIELD_MODE => mode = Some(parse_mode(u8_value("mode", value)?)?),
                 FIELD_KEEP_ALIVE => is_reusable = true,
                 FIELD_HTTP2 => is_http2 = true,
+                FIELD_CERTIFICATE => has_certificate = true,
                 FIELD_SERVICE => service = Some(name_value("service", value)?),
                 FIELD_PORT => port = Some(port_value("port", value)?),
                 FIELD_BACKEND => backend = Some(parse_backend(value)?),
@@ -236,6 +244,7 @@ impl OpenHeader {
             port: port.ok_or(Error::Missing("port"))?,
             backend,
             caller,
+            has_certificate,
             hops,
             flow,
             deadline_ms,

@@ -187,6 +187,7 @@ async fn payload_read_with_the_header_is_kept_and_a_refusal_precedes_payload() {
             port: 9080,
             backend: None,
             caller: None,
+            has_certificate: false,
             hops: 0,
             flow: 1,
             deadline_ms: None,

@@ -60,7 +60,12 @@ impl World {
         let trusts =
             |one: &super::cluster::Gateway, other| one.trusts(other, self.time, self.without);
         require(trusts(near, far) && trusts(far, near), "a certificate is not valid")?;
-        let caller = CallerInfo { identity: None, cluster: from.name.clone(), address: None };
+        let caller = CallerInfo {
+            identity: None,
+            cluster: from.name.clone(),
+            address: None,
+            has_certificate: false,
+        };
         let operation = Operation { service, backend: service, http: None };
         let call = Call { caller: &caller, operation, headers: None };
         check_access(far.assembly.snapshot(), &call).map_err(|_| "it is refused")?;

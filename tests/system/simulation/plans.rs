@@ -316,7 +316,12 @@ impl World {
         if !destination.gateway.is_running {
             return Err(Code::Internal);
         }
-        let caller = CallerInfo { identity: None, cluster: source.name.clone(), address: None };
+        let caller = CallerInfo {
+            identity: None,
+            cluster: source.name.clone(),
+            address: None,
+            has_certificate: false,
+        };
         let operation = Operation { service, backend: choice.backend, http: None };
         let call = Call { caller: &caller, operation, headers: None };
         check_access(destination.gateway.assembly.snapshot(), &call).map_err(|it| it.code)?;

@@ -20,7 +20,7 @@ const CORE: &[&str] = &["core/transport", "core/routing", "core/control", "core/
 /// What gateways and DNS proxies are built on: neither the replicated state nor the REST API.
 const DATA_PLANE: &[&str] = &["core/transport", "core/routing", "api/wire"];
 const SERVERS: &[&str] = &["bridge", "agent", "dns", "gateway", "demo"];
-const GATEWAY_PARTS: &[&str] = &["gateway/io", "gateway/http", "gateway/tunnel"];
+const GATEWAY_PARTS: &[&str] = &["gateway/io", "gateway/http", "gateway/http3", "gateway/tunnel"];
 const APIS: &[&str] = &["api/wire", "api/rest"];
 
 /// Each package's directory, the packages other than `api/types` that it may reach through normal
@@ -36,6 +36,11 @@ const PACKAGES: &[(&str, &[Names], Names)] = &[
     ("api/rest", &[APIS], &["raft", "quinn", "hickory", "kube"]),
     ("gateway/io", &[&["core/transport"]], &["tonic", "axum", "hyper"]),
     ("gateway/http", &[&["core/transport", "core/routing", "gateway/io"]], &["h2", "hyper"]),
+    (
+        "gateway/http3",
+        &[&["core/transport", "core/routing", "gateway/io", "gateway/http"]],
+        &["hyper"],
+    ),
     ("gateway/tunnel", &[DATA_PLANE, &["gateway/io"]], &["raft", "kube", "hickory"]),
     ("gateway", &[DATA_PLANE, GATEWAY_PARTS], &["raft", "kube", "hickory"]),
     ("dns", &[DATA_PLANE], &["raft", "quinn", "kube"]),

@@ -86,8 +86,10 @@ impl Manifests<'_> {
             Transport::Udp => "UDP",
         };
         let listeners = table.listeners.iter();
-        let ports: BTreeSet<(u16, &str)> =
-            listeners.map(|it| (it.port, protocol(it.protocol.transport()))).collect();
+        let ports: BTreeSet<(u16, &str)> = listeners
+            .map(|it| (it.port, protocol(it.protocol.transport())))
+            .chain(table.http3_ports().into_iter().map(|port| (port, "UDP")))
+            .collect();
         let port = |(port, protocol): (u16, &str)| {
             let name = format!("{}-{port}", protocol.to_lowercase());
             json!({"name": name, "protocol": protocol, "port": port, "targetPort": port})

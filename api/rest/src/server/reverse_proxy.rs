@@ -56,22 +56,26 @@ pub(super) async fn adapt(
     let headers = request.headers();
     let header = |name: &str| headers.get(name)?.to_str().ok();
     let base = header("x-forwarded-prefix").and_then(BasePath::parse).or(external.path.clone());
+    let is_https = header("x-forwarded-proto") == Some("https")
+        || header("origin").is_some_and(|it| it.starts_with("https://"));
     // No page can set `Sec-Fetch-Site`. Without `Origin`, nothing is compared with `Host`.
     if header("sec-fetch-site") == Some("same-origin")
         || header("origin") == external.origin.as_deref()
     {
         request.headers_mut().remove(ORIGIN);
     }
-    let Some(base) = base else { return next.run(request).await };
-    if let Some(uri) = base.remove_from(request.uri()) {
-        *request.uri_mut() = uri;
+    let secure = if is_https { " Secure;" } else { "" };
+    let scope = format!("Path={}/;{secure}", base.as_ref().map_or("", |it| &it.0));
+    if let Some(base) = base {
+        if let Some(uri) = base.remove_from(request.uri()) {
+            *request.uri_mut() = uri;
+        }
+        request.extensions_mut().insert(base);
     }
-    let cookie_path = format!("Path={}/;", base.0);
-    request.extensions_mut().insert(base);
     let mut response = next.run(request).await;
-    // The other applications of the host must not get the session.
+    // Neither the host's other applications nor its plain port may get the session.
     for (_, cookie) in response.headers_mut().iter_mut().filter(|(name, _)| *name == SET_COOKIE) {
-        let scoped = String::from_utf8_lossy(cookie.as_bytes()).replace("Path=/;", &cookie_path);
+        let scoped = String::from_utf8_lossy(cookie.as_bytes()).replace("Path=/;", &scope);
         *cookie = HeaderValue::try_from(scoped).expect("the path is plain");
     }
     response

@@ -5,9 +5,7 @@ use serde_json::Value;
 
 use super::object::{ObjectRef, parse_field};
 use crate::authorizer::AuthorizerOptions;
-use crate::limits;
-use crate::resource::route::{check_header_name, is_normalized_path};
-use crate::resource::validate::{FieldError, check_list, invalid};
+use crate::resource::validate::{FieldError, invalid};
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -58,19 +56,6 @@ pub(super) fn parse(
         response_headers: http.allowed_response_headers,
         body_bytes_max: forward_body.max_size,
     };
-    let path = format!("{}/", options.path_prefix);
-    if !(path.starts_with('/')
-        && is_normalized_path(&path)
-        && path.bytes().all(|it| it.is_ascii_graphic()))
-    {
-        invalid(format!("{field}.http.path"), "is not a path such as `/check`")?;
-    }
-    for (name, headers) in [
-        ("allowedHeaders", &options.request_headers),
-        ("allowedResponseHeaders", &options.response_headers),
-    ] {
-        let field = format!("{field}.{}.{name}", protocol.to_lowercase());
-        check_list(&field, headers, limits::POLICY_RULES_MAX, |it, at| check_header_name(at, it))?;
-    }
+    options.check(&format!("{field}.{}", protocol.to_lowercase()))?;
     Ok((backend_ref, options))
 }

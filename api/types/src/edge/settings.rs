@@ -30,6 +30,9 @@ pub struct EdgeSettings {
     pub request_burst_per_address: Option<NonZeroU32>,
     /// The path at which HTTP and HTTPS listeners respond to a load balancer's health checks.
     pub health_path: Option<String>,
+    /// Whether HTTPS listeners also serve HTTP/3, on their UDP ports.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub http3: bool,
     #[serde(default, skip_serializing_if = "is_default")]
     pub clients: ClientRules,
     #[serde(default, skip_serializing_if = "is_default")]
@@ -67,7 +70,7 @@ pub enum SettingError {
     TooManyRanges(usize, usize),
     #[error(
         "is not a setting: expected `proxy-protocol`, `trusted-proxies`, `trusted-hops`, \
-         `max-connections-per-address`, `requests-per-second-per-address`, \
+         `http3`, `max-connections-per-address`, `requests-per-second-per-address`, \
          `request-burst-per-address`, `health-path`, `min-tls-version`, `allowed-clients`, \
          `denied-clients` or `max-body-size`; only the last three apply to a route"
     )]
@@ -100,6 +103,7 @@ impl EdgeSettings {
             "trusted-proxies" => {
                 self.trusted_proxies = parse_ranges(value, limits::EDGE_TRUSTED_PROXIES_MAX)?
             }
+            "http3" => self.http3 = parse_switch(value)?,
             "trusted-hops" => {
                 let max = limits::EDGE_TRUSTED_HOPS_MAX;
                 let hops = value.parse().ok().filter(|hops: &u8| *hops <= max);

@@ -1,6 +1,6 @@
 //! The compiled form of one Gateway, which the agent sends to that Gateway's processes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -45,6 +45,7 @@ impl EdgeTable {
         }
         let Self { settings, listeners, rules, client_certificate, .. } = Arc::make_mut(&mut self);
         *client_certificate = None;
+        settings.http3 = false;
         let (has_rules, own) =
             (!is_default(&take(&mut settings.clients)), take(&mut settings.listeners));
         let requires_tls13 = take(&mut settings.requires_tls13);
@@ -60,6 +61,16 @@ impl EdgeTable {
             (rule.backends, rule.mirrors, rule.guards) = Default::default();
         }
         self
+    }
+
+    /// The ports of HTTPS listeners, unless a UDP listener has one. QUIC has no PROXY header, so
+    /// behind such a proxy, rules would take the proxy's address for the client's.
+    pub fn http3_ports(&self) -> BTreeSet<u16> {
+        let with = |protocol| self.listeners.iter().filter(move |it| it.protocol == protocol);
+        let direct = with(ListenerProtocol::Https)
+            .filter(|it| self.settings.http3 && !self.settings.expects_proxy_header(&it.name));
+        let ports: BTreeSet<u16> = direct.map(|it| it.port).collect();
+        &ports - &with(ListenerProtocol::Udp).map(|it| it.port).collect()
     }
 
     /// For each rule, its index in `before` if the two tables share it.

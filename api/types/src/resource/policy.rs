@@ -16,6 +16,7 @@ use crate::resource::validate::{
 };
 
 mod adaptive;
+mod authorizer;
 mod balancing;
 mod breaker;
 mod budget;
@@ -27,6 +28,7 @@ mod limit;
 mod traffic;
 
 pub use adaptive::{AdaptiveConcurrency, Importance, ImportanceClass};
+pub use authorizer::{AuthorizerProtocol, ExternalAuthorizer};
 pub use balancing::{Algorithm, Capacity, LoadBalancing};
 pub use breaker::{CircuitBreakerSpec, OutlierDetection, RetryBudget};
 pub use budget::WorkspaceBudget;
@@ -105,6 +107,17 @@ pub struct AccessPolicySpec {
     /// no ALLOW rule, and every DENY rule that selects its caller and operation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub jwt: Option<Box<JwtProvider>>,
+    /// Denies every workload that has not presented a certificate to its gateway, whichever policy
+    /// allows it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub require_certificate: bool,
+    /// Names the caller to the service in `X-Forwarded-Client-Cert`, and removes the caller's own
+    /// header. Calls that are not HTTP are denied.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub forward_caller: bool,
+    /// Must approve every request, whichever policy allows it. Calls that are not HTTP are denied.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub authorizer: Option<Box<ExternalAuthorizer>>,
     /// The policy matches if any rule matches. An ALLOW policy without rules allows nobody.
     #[serde(default)]
     pub rules: Vec<AccessRule>,
@@ -326,11 +339,19 @@ impl ResourceSpec for AccessPolicySpec {
                 return invalid(field, reason);
             }
         }
+        if self.authorizer.is_some() && !self.mode.is_enforced() {
+            return invalid("spec.authorizer", "is not asked in audit mode; remove it or `mode`");
+        }
+        self.authorizer.iter().try_for_each(|it| it.check("spec.authorizer"))?;
         self.jwt.as_ref().map_or(Ok(()), |jwt| jwt.check("spec.jwt"))
     }
 
     fn format(&self) -> Format {
-        if self.rules.iter().any(|rule| names_everybody(&rule.from)) {
+        if self.require_certificate
+            || self.forward_caller
+            || self.authorizer.is_some()
+            || self.rules.iter().any(|rule| names_everybody(&rule.from))
+        {
             return Format::NINTH;
         }
         let of_mode = if self.mode.is_enforced() { Format::FIRST } else { Format::EIGHTH };

@@ -4,11 +4,12 @@
 use serde::{Deserialize, Serialize};
 
 use super::{
-    AccessEntry, CompiledPolicy, CompiledRule, CompiledSource, ExposureEntry, guardrail_as_policy,
+    AccessEntry, CompiledPolicy, CompiledRule, CompiledSource, ExposureEntry, FromPolicy,
+    guardrail_as_policy,
 };
 use crate::format::Format;
 use crate::id::{NamespacePattern, ResourceName};
-use crate::resource::policy::{AccessAction, JwtProvider};
+use crate::resource::policy::{AccessAction, ExternalAuthorizer, JwtProvider};
 
 /// What the Guardrails above a service add to its access policies.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,6 +24,29 @@ pub struct AccessGuardrails {
     /// An outside client must also pass all of these.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub exposure: Vec<ExposureEntry>,
+    /// The Guardrail that demands a certificate of workloads.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub certificate: Option<ResourceName>,
+}
+
+/// What any one policy imposes on all calls of a service, each with that policy's name.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+pub struct AccessRequirements {
+    pub certificate: Option<ResourceName>,
+    pub caller_header: Option<ResourceName>,
+    pub authorizers: Vec<FromPolicy<ExternalAuthorizer>>,
+}
+
+impl AccessRequirements {
+    pub fn is_empty(&self) -> bool {
+        self.certificate.is_none() && self.needs_http().is_none()
+    }
+
+    /// The policy under which the gateway must see every request.
+    pub fn needs_http(&self) -> Option<&ResourceName> {
+        self.caller_header.as_ref().or(self.authorizers.first().map(|it| &it.policy))
+    }
 }
 
 /// Denies every caller outside `namespaces`.
@@ -36,11 +60,22 @@ pub struct IsolationEntry {
 
 impl AccessGuardrails {
     pub fn is_empty(&self) -> bool {
-        self.deny_by_default.is_none() && self.isolation.is_empty() && self.exposure.is_empty()
+        self.deny_by_default.is_none()
+            && self.isolation.is_empty()
+            && self.exposure.is_empty()
+            && self.certificate.is_none()
     }
 }
 
 impl AccessEntry {
+    pub fn requires_certificate(&self) -> bool {
+        self.requirements.certificate.is_some() || self.guardrails.certificate.is_some()
+    }
+
+    fn has_requirements(&self) -> bool {
+        self.requires_certificate() || !self.requirements.is_empty()
+    }
+
     /// Whether one of the policies has a JWT provider.
     pub fn uses_tokens(&self) -> bool {
         self.policies.iter().any(|policy| policy.jwt.is_some())
@@ -53,6 +88,7 @@ impl AccessEntry {
     /// The oldest format that can represent this entry.
     pub(super) fn format(&self) -> Format {
         if !self.guardrails.exposure.is_empty()
+            || self.has_requirements()
             || self.providers().any(|it| it.format() == Format::NINTH)
         {
             return Format::NINTH;
@@ -65,6 +101,9 @@ impl AccessEntry {
 
     /// A gateway before format 8 accepts no calls from edges, so `exposure` does not concern it.
     pub(super) fn for_reader(mut self, reader: Format) -> Self {
+        if self.has_requirements() {
+            return Self::deny_all(self.service);
+        }
         if reader < Format::EIGHTH {
             return self.for_format_7();
         }
@@ -100,7 +139,7 @@ impl AccessEntry {
         if self.uses_tokens() {
             return Self::deny_all(self.service);
         }
-        let AccessGuardrails { deny_by_default, isolation, exposure: _ } =
+        let AccessGuardrails { deny_by_default, isolation, exposure: _, certificate: _ } =
             std::mem::take(&mut self.guardrails);
         if let Some(guardrail) = &deny_by_default {
             self.default_to(guardrail, Vec::new());

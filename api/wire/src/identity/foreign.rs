@@ -38,6 +38,12 @@ pub fn clean_bundle(text: &str) -> Option<Arc<str>> {
         .then(|| certificates.iter().map(pem).collect::<String>().into())
 }
 
+/// The URIs among a certificate's names.
+pub fn uris(leaf: &CertificateDer<'_>) -> Vec<String> {
+    let Ok(decoded) = x509::decode(leaf, drop) else { return Vec::new() };
+    x509::uri_names(&decoded).unwrap_or_default().into_iter().map(str::to_owned).collect()
+}
+
 pub(crate) fn certificates(pem: &str) -> Vec<CertificateDer<'static>> {
     CertificateDer::pem_slice_iter(&plain_pem(pem.as_bytes())).map_while(Result::ok).collect()
 }

@@ -9,7 +9,9 @@ use rialto_types::resource::policy::{
     AccessAction, AccessOperation, AccessPolicySpec, AccessRule, AccessSource,
 };
 use rialto_types::resource::service::Transport;
-use rialto_types::snapshot::{AccessEntry, CompiledPolicy, CompiledRule, CompiledSource};
+use rialto_types::snapshot::{
+    AccessEntry, AccessRequirements, CompiledPolicy, CompiledRule, CompiledSource, FromPolicy,
+};
 
 use crate::state::{Reference, State};
 
@@ -26,18 +28,49 @@ pub(super) fn compile(state: &State, service: &ServiceName) -> Option<AccessEntr
         state.has_service(service) && guardrails.iter().any(|(_, spec)| spec.deny_by_default)
     };
     let policies = versions::combine(all, &CompiledSource::nobody(), is_closed);
-    (!policies.is_empty()).then(|| AccessEntry::new(service.clone(), policies))
+    let mut entry = AccessEntry::new(service.clone(), policies);
+    for key in &keys {
+        for spec in enforced_versions(state, key, service).into_iter().flatten() {
+            add_requirements(&mut entry.requirements, key, spec);
+        }
+    }
+    (!entry.policies.is_empty() || !entry.requirements.is_empty()).then_some(entry)
 }
 
-/// A policy, and the differing versions of it that clusters state.
-fn compile_versions(state: &State, key: &Key, service: &ServiceName) -> versions::PolicyVersions {
+/// A policy, and the differing versions of it that clusters state. `None` is a version that does
+/// not apply to the service.
+fn enforced_versions<'a>(
+    state: &'a State,
+    key: &Key,
+    service: &ServiceName,
+) -> Vec<Option<&'a AccessPolicySpec>> {
     let in_force = state.resource(key).map(|resource| &resource.spec);
-    let compiled = in_force.into_iter().chain(state.restrictions(key)).map(|spec| {
+    let versions = in_force.into_iter().chain(state.restrictions(key)).map(|spec| {
         let Spec::AccessPolicy(spec) = spec else { return None };
         let is_target = spec.target_refs.iter().any(|target| target.name == service.name);
-        (is_target && spec.mode.is_enforced()).then(|| compile_policy(key, spec, state))
+        (is_target && spec.mode.is_enforced()).then_some::<&AccessPolicySpec>(spec)
     });
-    compiled.collect()
+    versions.collect()
+}
+
+fn compile_versions(state: &State, key: &Key, service: &ServiceName) -> versions::PolicyVersions {
+    let versions = enforced_versions(state, key, service).into_iter();
+    versions.map(|spec| Some(compile_policy(key, spec?, state))).collect()
+}
+
+fn add_requirements(all: &mut AccessRequirements, key: &Key, spec: &AccessPolicySpec) {
+    let policy = || key.name.clone();
+    if spec.require_certificate {
+        all.certificate.get_or_insert_with(policy);
+    }
+    if spec.forward_caller {
+        all.caller_header.get_or_insert_with(policy);
+    }
+    if let Some(authorizer) = spec.authorizer.as_deref()
+        && all.authorizers.iter().all(|known| known.value != *authorizer)
+    {
+        all.authorizers.push(FromPolicy { policy: policy(), value: authorizer.clone() });
+    }
 }
 
 /// The enforced policies of a service, followed by those in audit mode. `None` if it has none in
@@ -45,15 +78,18 @@ fn compile_versions(state: &State, key: &Key, service: &ServiceName) -> versions
 pub(super) fn compile_audit(state: &State, service: &ServiceName) -> Option<AccessEntry> {
     let audited = state.referrers(&Reference::Service(service.clone())).filter_map(|resource| {
         let Spec::AccessPolicy(spec) = &resource.spec else { return None };
-        (!spec.mode.is_enforced()).then(|| compile_policy(&resource.key(), spec, state))
+        (!spec.mode.is_enforced()).then(|| (resource.key(), spec))
     });
-    let audited: Vec<CompiledPolicy> = audited.collect();
+    let audited: Vec<_> = audited.collect();
     if audited.is_empty() {
         return None;
     }
     let empty = || AccessEntry::new(service.clone(), Vec::new());
     let mut entry = compile(state, service).unwrap_or_else(empty);
-    entry.policies.extend(audited);
+    for (key, spec) in audited {
+        entry.policies.push(compile_policy(&key, spec, state));
+        add_requirements(&mut entry.requirements, &key, spec);
+    }
     Some(entry)
 }
 
@@ -71,7 +107,10 @@ pub(super) fn check_operations(state: &State, resource: &Resource, problems: &mu
         }
         AccessAction::Deny => !rule.to.iter().all(AccessOperation::matches_all),
     };
+    let for_all = spec.authorizer.as_ref().map(|_| "spec.authorizer");
+    let for_all = for_all.or(spec.forward_caller.then_some("spec.forwardCaller"));
     let (field, unseen, remedy) = match spec.rules.iter().position(needs_http) {
+        _ if let Some(field) = for_all => (field.into(), "requests", "export another service"),
         Some(rule) => {
             (format!("spec.rules[{rule}].to"), "methods and paths", "name no methods and paths")
         }
@@ -85,6 +124,7 @@ pub(super) fn check_operations(state: &State, resource: &Resource, problems: &mu
             continue;
         };
         let what = match spec.action {
+            _ if for_all.is_some() => "all calls to it are denied",
             AccessAction::Allow => "the rule allows no callers",
             AccessAction::Deny => "the rule denies all traffic from its callers",
         };
@@ -101,6 +141,29 @@ pub(super) fn check_operations(state: &State, resource: &Resource, problems: &mu
         let problem = Problem::new(Code::Ineffective, detail).with_subject(resource.key());
         problems.push(problem.with_field(field.clone()).with_hint(hint));
     }
+}
+
+/// Warns about a DENY policy that finds no token where an ALLOW policy reads it from a cookie.
+pub(super) fn check_cookies(state: &State, resource: &Resource, problems: &mut Vec<Problem>) {
+    if !matches!(&resource.spec, Spec::AccessPolicy(spec) if spec.jwt.is_some()) {
+        return;
+    }
+    let found = resource.services().find_map(|service| {
+        let entry = compile(state, &service)?;
+        let cookies = |action| {
+            let policies = entry.policies.iter().filter(move |it| it.action == action);
+            policies.filter_map(|it| Some((&it.name, it.jwt.as_ref()?.cookie.as_ref())))
+        };
+        let cookie = cookies(AccessAction::Allow).find_map(|(_, cookie)| cookie)?;
+        let (name, _) = cookies(AccessAction::Deny).find(|(_, own)| *own != Some(cookie))?;
+        Some(format!("AccessPolicy {name} denies requests whose token is in the cookie `{cookie}`"))
+    });
+    problems.extend(found.map(|detail| {
+        Problem::new(Code::Ineffective, detail)
+            .with_subject(resource.key())
+            .with_field("spec.jwt.cookie")
+            .with_hint("give the DENY policy the same `cookie`")
+    }));
 }
 
 /// Warns about rules that match everything because something is left out. Editors and earlier

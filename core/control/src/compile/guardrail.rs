@@ -28,6 +28,9 @@ pub(super) fn add_access(
     let mut guardrails = AccessGuardrails::default();
     for (name, spec) in state.guardrails_in(&state.scope_of(&service.namespace)) {
         guardrails.exposure.extend(exposure(state, name, spec, tenant.is_some()));
+        if spec.require_certificate {
+            guardrails.certificate.get_or_insert_with(|| name.clone());
+        }
         if spec.deny_by_default {
             guardrails.deny_by_default.get_or_insert_with(|| name.clone());
         }

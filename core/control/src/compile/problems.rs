@@ -34,6 +34,7 @@ pub fn find(state: &State, resource: &Resource) -> Vec<Problem> {
     weights::check(state, resource, &mut problems);
     access::check_operations(state, resource, &mut problems);
     access::check_empty_rules(state, resource, &mut problems);
+    access::check_cookies(state, resource, &mut problems);
     identities::check(state, resource, &mut problems);
     bypass::check(state, resource, &mut problems);
     traffic::check_applicable(state, resource, &mut problems);

@@ -16,7 +16,10 @@ use super::Reviewer;
 use super::samples::{CallSamples, example_namespace};
 use crate::limits;
 use crate::view::stats::involves;
-use crate::view::{ISOLATED, NEEDS_TOKEN, describe_operation, describe_source, describe_token};
+use crate::view::{
+    ISOLATED, NEEDS_TOKEN, describe_operation, describe_requirements, describe_source,
+    describe_token,
+};
 
 impl Reviewer<'_> {
     pub fn who_can_call(
@@ -42,7 +45,8 @@ impl Reviewer<'_> {
             policies.flat_map(|policy| self.describe_rules(&service.namespace, policy)).collect();
         rules.splice(..0, samples.guardrails().into_iter().flat_map(guardrail_rules));
         rules.sort_by_key(|rule| rule.action == AccessAction::Allow);
-        let summary = summarize(&mut samples, &rules);
+        let summary = summarize(&mut samples, &rules)
+            + describe_requirements(&samples.rules.for_edges, service).as_str();
         for policy in samples.policies_in_audit_mode() {
             let audited = self.describe_rules(&service.namespace, policy).into_iter();
             rules.extend(audited.map(|rule| CallRule { audit: true, ..rule }));
@@ -173,7 +177,7 @@ fn observed_callers(
     callers.truncate(limits::VIEW_CALLERS_MAX);
     let mut observed = Vec::new();
     for ((identity, cluster), requests_per_second) in callers {
-        let caller = CallerInfo { identity, cluster, address: None };
+        let caller = CallerInfo { identity, cluster, address: None, has_certificate: true };
         let cell = samples.access_of(std::slice::from_ref(&caller));
         observed.push(ObservedCaller {
             identity: caller.identity,

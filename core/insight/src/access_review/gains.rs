@@ -3,14 +3,16 @@
 //! The gateways' authorization decides one example of each kind of caller and request, before and
 //! after. An example is not listed if a more general one gains the same.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rialto_control::rbac::Permissions;
 use rialto_control::state::State;
+use rialto_routing::authorize;
 use rialto_types::api::access_review::AccessGain;
 use rialto_types::id::{ClusterName, Namespace, ServiceName};
 use rialto_types::object::{Kind, Permission};
 use rialto_types::rbac::{Location, Verb};
+use rialto_types::snapshot::AccessEntry;
 
 use super::rules::ServiceRules;
 use super::samples::{Examples, guardrails, policies};
@@ -33,6 +35,7 @@ pub fn gains(before: &State, after: &State, permissions: &Permissions) -> Vec<Ac
         if !may_open(&old, &new) {
             continue;
         }
+        gains.extend(lifted_requirement(&old, &new).map(|reason| unspecified(service, reason)));
         let examples = Examples::new(after, service, &[&old.for_edges, &new.for_edges]);
         let comparison = Comparison { old, new, examples, clusters: after.clusters().count() };
         let Some(found) = comparison.gains(&may_read, &mut work_left) else {
@@ -60,6 +63,31 @@ fn unspecified(service: &ServiceName, reason: &str) -> AccessGain {
         requests: "any request".into(),
         reason: reason.into(),
     }
+}
+
+/// Examples have a certificate and every approval, so comparing them would not show this.
+fn lifted_requirement(old: &ServiceRules<'_>, new: &ServiceRules<'_>) -> Option<&'static str> {
+    let [was, is] = [old, new].map(|it| authorize::entry(&it.for_edges, it.service));
+    if was?.requires_certificate() && is.is_none_or(|it| !it.requires_certificate()) {
+        return Some("callers no longer need a certificate");
+    }
+    if !trusted_headers(was).is_subset(&trusted_headers(is)) {
+        return Some("callers can now write a header that only the gateways wrote");
+    }
+    let kept = || is.iter().flat_map(|it| &it.requirements.authorizers);
+    let mut before = was?.requirements.authorizers.iter();
+    before
+        .any(|old| kept().all(|it| it.value != old.value))
+        .then_some("an authorizer is removed or changed")
+}
+
+fn trusted_headers(entry: Option<&AccessEntry>) -> BTreeSet<String> {
+    let copies =
+        entry.into_iter().flat_map(|it| it.providers()).flat_map(|it| &it.claims_to_headers);
+    let caller = entry
+        .and_then(|it| it.requirements.caller_header.as_ref())
+        .map(|_| "x-forwarded-client-cert".into());
+    copies.map(|it| it.header.to_lowercase()).chain(caller).collect()
 }
 
 fn may_open(old: &ServiceRules<'_>, new: &ServiceRules<'_>) -> bool {

@@ -128,6 +128,7 @@ impl<'a> CallSamples<'a> {
             identity: None,
             cluster,
             address: None,
+            has_certificate: true,
         }));
         self.access_of(&callers)
     }
@@ -144,6 +145,7 @@ impl<'a> CallSamples<'a> {
                 identity: Some(SpiffeId::edge_caller(&trust_domain(cluster), gateway)),
                 cluster: cluster.clone(),
                 address: None,
+                has_certificate: true,
             })
         });
         callers.take(self.checks_left + 1).collect()
@@ -164,6 +166,7 @@ impl<'a> CallSamples<'a> {
                     identity: Some(SpiffeId::workload(&trust_domain(cluster), namespace, account)),
                     cluster: cluster.clone(),
                     address: None,
+                    has_certificate: true,
                 }));
             }
         }

@@ -27,7 +27,11 @@ pub fn check_upgrade_effects(state: &State, traffic: &MetricsWindow) -> Vec<Chec
     });
     let upgraded = &state.upgraded();
     let outcomes = served.filter_map(|((service, cluster, edge), _)| {
-        check_edge(upgraded, &service, &CallerInfo { identity: Some(edge), cluster, address: None })
+        check_edge(
+            upgraded,
+            &service,
+            &CallerInfo { identity: Some(edge), cluster, address: None, has_certificate: true },
+        )
     });
     outcomes.collect()
 }

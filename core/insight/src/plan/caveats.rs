@@ -20,6 +20,8 @@ pub(super) enum Limitation {
     TradedLimits,
     NewFilters,
     NewTokens,
+    NewCertificates,
+    NewAuthorizer,
     OtherRequests,
     IdleConnections,
     IdleCallers,
@@ -54,6 +56,8 @@ impl Limitation {
             | Self::TradedLimits
             | Self::NewFilters
             | Self::NewTokens
+            | Self::NewCertificates
+            | Self::NewAuthorizer
             | Self::OtherRequests => CaveatKind::Incomplete,
             Self::IdleConnections | Self::NoTraffic | Self::Headless => CaveatKind::NoTraffic,
             Self::IdleCallers
@@ -84,6 +88,11 @@ impl Limitation {
                 "The effect of a new timeout, redirect or rewrite is not predicted for"
             }
             Self::NewTokens => "The rules for tokens change, and metrics do not record tokens, for",
+            Self::NewCertificates => {
+                "Callers without a certificate would be denied, and only `mode: Audit` shows who \
+                 they are, for"
+            }
+            Self::NewAuthorizer => "Whether a request passes depends on the new authorizer of",
             Self::OtherRequests => {
                 "Requests with certain methods, paths or headers would fail, and metrics do not \
                  record whether any are sent, for"

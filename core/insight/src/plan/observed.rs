@@ -56,7 +56,7 @@ impl ObservedTraffic {
             let Some(((service, cluster, identity, destination), rates)) = key.zip(rates) else {
                 continue;
             };
-            let caller = CallerInfo { identity, cluster, address: None };
+            let caller = CallerInfo { identity, cluster, address: None, has_certificate: true };
             let all = by_service.entry(service).or_default();
             if all.last().is_none_or(|last| last.caller != caller) {
                 all.push(Calls { caller, count: 0, per_second: 0.0, served: BTreeMap::new() });

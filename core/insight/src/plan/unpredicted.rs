@@ -1,6 +1,7 @@
 //! Finds the parts of a change that can fail calls in ways that the metrics cannot show.
 
 use rialto_control::compile::Compilation;
+use rialto_routing::authorize;
 use rialto_routing::choose::shares;
 use rialto_types::api::plan::{Caveat, CaveatKind};
 use rialto_types::id::{ClusterName, Hostname, ServiceName};
@@ -27,7 +28,14 @@ pub(super) fn settings(
     let [old_rules, rules] =
         snapshots.map(|it| it.routes.get(service).map_or(&[][..], |entry| &entry.rules));
     let [old_tokens, tokens] = snapshots.map(|it| token_policies(it, service));
+    let access = snapshots.map(|it| authorize::entry(it, service));
+    let [had_certificates, certificates] =
+        access.map(|it| it.is_some_and(|it| it.requires_certificate()));
+    let [old_authorizers, authorizers] =
+        access.map(|it| it.map_or(&[][..], |it| &it.requirements.authorizers));
     let found = [
+        (certificates && !had_certificates, Limitation::NewCertificates),
+        (authorizers.iter().any(|it| !old_authorizers.contains(it)), Limitation::NewAuthorizer),
         (new.is_some_and(|new| may_reject(old, new, rate)), Limitation::NewLimits),
         (
             old.zip(new).is_some_and(|(old, new)| trades_limits(old, new, rate)),

@@ -51,7 +51,29 @@ pub(super) fn access_view(snapshot: &Snapshot, service: &ServiceName) -> AccessV
     // The audit entry lists the enforced policies too, before those in audit mode.
     let all = snapshot.access_audit.get(service).map_or(policies, |entry| &entry.policies[..]);
     let own = AccessView { open, policies: all.iter().map(view).collect(), text };
-    with_guardrails(own, guardrails)
+    let mut view = with_guardrails(own, guardrails);
+    let required = describe_requirements(snapshot, service);
+    view.open &= required.is_empty();
+    view.text += &required;
+    view
+}
+
+/// Ends the summary of a service whose calls must satisfy more than its rules.
+pub(crate) fn describe_requirements(snapshot: &Snapshot, service: &ServiceName) -> String {
+    let Some(Access::Policies(entry)) = snapshot.access.get(service) else { return String::new() };
+    let required = &entry.requirements;
+    let by_policy = required.certificate.iter().map(|it| format!("AccessPolicy {it}"));
+    let by_guardrail = entry.guardrails.certificate.iter().map(|it| format!("Guardrail {it}"));
+    let certificate = by_guardrail
+        .chain(by_policy)
+        .map(|by| format!("; {by} demands a certificate of workloads"));
+    let header =
+        required.caller_header.iter().map(|_| "; a header tells the service its caller".to_owned());
+    let authorizers = required
+        .authorizers
+        .iter()
+        .map(|it| format!("; a request depends on the authorizer {}", it.value.service));
+    certificate.chain(header).chain(authorizers).collect()
 }
 
 /// Lists the Guardrails that deny calls before the service's own policies.

@@ -26,7 +26,12 @@ const DENY: &str = "access b/reviews deny closed from=cluster:west";
 
 impl Ask {
     fn with<T>(self, use_call: impl FnOnce(&Call<'_>) -> T) -> T {
-        let caller = CallerInfo { identity: None, cluster: parse("west"), address: None };
+        let caller = CallerInfo {
+            identity: None,
+            cluster: parse("west"),
+            address: None,
+            has_certificate: false,
+        };
         let [service, backend]: [ServiceName; 2] = [self.service, self.backend].map(parse);
         let request = |path| HttpRequest::new("GET", path, None, &[]);
         let http = self.path.map(request);
@@ -276,7 +281,12 @@ impl Waiter {
 fn a_peers_denial_names_the_address_of_a_caller_without_identity() {
     let denied = || Rejection::new(Code::AccessDenied, "denied", "no rule fits");
     let cluster = "east".parse().expect("a name");
-    let unknown = CallerInfo { identity: None, cluster, address: Some([10, 1, 0, 3].into()) };
+    let unknown = CallerInfo {
+        identity: None,
+        cluster,
+        address: Some([10, 1, 0, 3].into()),
+        has_certificate: false,
+    };
     assert_eq!(
         add_caller_address(denied(), &unknown).text,
         "no rule fits; the call came from 10.1.0.3"

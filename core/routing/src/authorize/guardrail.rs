@@ -1,39 +1,10 @@
 //! The denials of Guardrails, which no access policy can override.
 
-use std::fmt;
-
-use rialto_types::id::{ResourceName, ServiceName};
+use rialto_types::id::ServiceName;
 use rialto_types::resource::policy::AccessAction;
 use rialto_types::snapshot::{AccessEntry, ExposureEntry, IsolationEntry};
 
-use super::{AuthzDecision, AuthzReason, CallerInfo, namespace_of};
-
-/// Why a Guardrail denies a call, with its name.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum GuardrailDenial<'a> {
-    /// The caller is not in the service's tenant, or has no identity.
-    Isolation(&'a ResourceName),
-    /// The caller is an outside client of a Gateway that may not expose the service.
-    Exposure(&'a ResourceName),
-    /// No ALLOW policy selects the service.
-    ByDefault(&'a ResourceName),
-}
-
-impl fmt::Display for GuardrailDenial<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Isolation(name) => {
-                write!(f, "Guardrail `{name}`, which admits no callers from outside its tenant")
-            }
-            Self::Exposure(name) => {
-                write!(f, "Guardrail `{name}`, whose `gateways` do not list this Gateway")
-            }
-            Self::ByDefault(name) => {
-                write!(f, "Guardrail `{name}` until an AccessPolicy allows the caller")
-            }
-        }
-    }
-}
+use super::{AuthzDecision, AuthzReason, CallerInfo, GuardrailDenial, namespace_of};
 
 /// `None` if the service's own policies decide.
 pub(super) fn denial<'a>(
@@ -54,8 +25,12 @@ pub(super) fn denial<'a>(
     let isolated = isolated.map(|it| GuardrailDenial::Isolation(&it.guardrail));
     let hidden = entry.guardrails.exposure.iter().find(hides);
     let hidden = hidden.map(|it| GuardrailDenial::Exposure(&it.guardrail));
+    let unproven = entry.guardrails.certificate.as_ref().filter(|_| !caller.is_proven());
     let (reason, denial) = match isolated.or(hidden) {
         Some(denial) => (AuthzReason::Denied, denial),
+        None if let Some(name) = unproven => {
+            (AuthzReason::NoCertificate, GuardrailDenial::Certificate(name))
+        }
         None => {
             let guardrail = entry.guardrails.deny_by_default.as_ref()?;
             if entry.policies.iter().any(|policy| policy.action == AccessAction::Allow) {

@@ -1,7 +1,7 @@
 //! Evaluates the policies of one action, including the tokens that they need.
 
 use rialto_types::id::ResourceName;
-use rialto_types::resource::policy::AccessAction;
+use rialto_types::resource::policy::{AccessAction, JwtProvider};
 use rialto_types::snapshot::{AccessEntry, CompiledPolicy, CompiledRule};
 
 use super::{CallerInfo, Operation, rule_matches};
@@ -46,6 +46,20 @@ pub(super) fn first_match<'a>(
         Some((by, error)) => RuleMatch::NeedsToken(by, error),
         None => RuleMatch::Unmatched,
     }
+}
+
+/// The issuers whose claims may be copied to headers. An ALLOW policy vouches for a token only if
+/// one of its rules matches, because the rules may be what excludes other applications' tokens.
+pub fn vouching_providers<'a>(
+    entry: &'a AccessEntry,
+    caller: &CallerInfo,
+    operation: &Operation<'_>,
+) -> impl Iterator<Item = &'a JwtProvider> {
+    entry.policies.iter().filter_map(|policy| {
+        let provider = policy.jwt.as_deref().filter(|it| !it.claims_to_headers.is_empty())?;
+        let is_matched = matches!(match_policy(policy, caller, operation), RuleMatch::Matched(_));
+        (is_matched || policy.action == AccessAction::Deny).then_some(provider)
+    })
 }
 
 fn match_policy<'a>(

@@ -23,7 +23,8 @@ fn a_closed_service_is_denied_to_everybody() {
     let http = HttpRequest::new("GET", "/", None, &[]);
     let identity = parse("spiffe://east.rialto/ns/b/sa/admin");
     for (http, identity) in [(None, None), (Some(http), Some(identity))] {
-        let caller = CallerInfo { identity, cluster: parse("east"), address: None };
+        let caller =
+            CallerInfo { identity, cluster: parse("east"), address: None, has_certificate: false };
         let operation = Operation { service: &service, backend: &service, http };
         assert!(authorize(&world.snapshot, &caller, &operation).allowed);
         let mut closed = world.snapshot.clone();
@@ -64,7 +65,7 @@ proptest! {
         let path = b"/admin/users".iter().zip(how).map(|(byte, how)| disguised(*byte, how));
         let path: String = path.collect();
         let http = HttpRequest::new("GET", &path, None, &[]);
-        let caller = CallerInfo { identity: None, cluster: parse("east"), address: None };
+        let caller = CallerInfo { identity: None, cluster: parse("east"), address: None, has_certificate: false };
         for service in ["b/deny", "b/allow"] {
             let service = parse(service);
             let operation = Operation { service: &service, backend: &service, http: Some(http) };
@@ -131,7 +132,12 @@ fn a_rule_covers_every_interpretation_of_the_method_and_path() {
         let http = Some(HttpRequest::new(method, path, Some(query), header.as_slice()));
         let service = parse(service);
         let operation = Operation { service: &service, backend: &service, http };
-        let caller = CallerInfo { identity: None, cluster: parse("east"), address: None };
+        let caller = CallerInfo {
+            identity: None,
+            cluster: parse("east"),
+            address: None,
+            has_certificate: false,
+        };
         let verdict = authorize(&world.snapshot, &caller, &operation);
         assert_eq!(verdict.reason.label(), expected, "{service} {method} {target} {headers}");
     }
@@ -177,7 +183,12 @@ fn an_edge_gateway_is_allowed_only_by_name_but_denied_like_a_workload() {
         ("gateway", "identity:spiffe://*/ns/gateway/*", false, true),
     ] {
         let identity = parse(&format!("spiffe://east.rialto/ns/{namespace}/gateway/public"));
-        let caller = CallerInfo { identity: Some(identity), cluster: parse("east"), address: None };
+        let caller = CallerInfo {
+            identity: Some(identity),
+            cluster: parse("east"),
+            address: None,
+            has_certificate: false,
+        };
         for (action, expected) in [("allow", is_allowed), ("deny", !is_denied)] {
             let world = World::from_script(&format!(
                 "service b/web ports=80/tcp clusters=east\naccess b/web {action} rule from={from}"

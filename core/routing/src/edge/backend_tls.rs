@@ -141,6 +141,7 @@ fn endpoint_tls(policy: &BackendTlsPolicy, trust: Trust) -> EndpointTls {
         &server_name,
         &names,
         &trust,
+        validation.is_istio,
     ));
-    EndpointTls { policy, id, server_name, names, trust }
+    EndpointTls { policy, id, server_name, names, trust, is_istio: validation.is_istio }
 }

@@ -9,9 +9,9 @@ use rialto_types::resource::service::AppProtocol;
 use rialto_types::snapshot::{Access, FallbackEntry, FaultEntry, IsolationEntry, Snapshot};
 
 use crate::admission::rate;
-use crate::authorize::{CallerInfo, Operation};
+use crate::authorize::{self, CallerInfo, Operation, requirements};
 use crate::choose::{
-    CallError, DecisionTrace as _, RouteRequest, SEE_EXPLAIN, Stage, choose_backend,
+    CallError, DecisionTrace as _, RouteRequest, SEE_EXPLAIN, Stage, choose_backend, port_protocol,
 };
 use crate::failure::{fallback, fault};
 
@@ -53,6 +53,27 @@ pub(super) fn explain_guardrails(
                 add(guardrail, rate::describe(limit));
             }
         }
+    }
+}
+
+/// Adds what the endpoint's gateway does with an allowed request.
+pub(super) fn explain_requirements(
+    snapshot: &Snapshot,
+    operation: &Operation<'_>,
+    steps: &mut Vec<ExplainStep>,
+) {
+    for asked in requirements::authorizers(snapshot, operation) {
+        let (service, port) = (&asked.authorizer.service, asked.authorizer.port);
+        let lack = match port_protocol(snapshot, service, port.get()) {
+            Some(_) => "",
+            None => ", which this cluster does not import",
+        };
+        let text = format_args!("depends on the authorizer `{service}` port {port}{lack}");
+        steps.step(Stage::Access, text);
+    }
+    let mut entries = operation.services().filter_map(|it| authorize::entry(snapshot, it));
+    if entries.any(|it| it.requirements.caller_header.is_some()) {
+        steps.step(Stage::Access, format_args!("X-Forwarded-Client-Cert names the caller"));
     }
 }
 

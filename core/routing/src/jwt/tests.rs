@@ -58,7 +58,12 @@ fn snapshot(entry: SnapshotEntry) -> Snapshot {
 
 /// The status of a call to `b/shop`, which must be the same if a route leads to or from it.
 fn status(snapshot: &Snapshot, path: Option<&str>, token: BearerToken<'_>) -> u16 {
-    let caller = CallerInfo { identity: None, cluster: parse("east"), address: None };
+    let caller = CallerInfo {
+        identity: None,
+        cluster: parse("east"),
+        address: None,
+        has_certificate: false,
+    };
     let http = path.map(|path| HttpRequest { token, ..HttpRequest::new("GET", path, None, &[]) });
     let calls = [("b/shop", "b/shop"), ("b/shop", "b/open"), ("b/open", "b/shop")];
     let statuses = calls.map(|(service, backend)| {

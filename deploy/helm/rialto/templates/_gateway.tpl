@@ -12,6 +12,15 @@ dataFolder: /var/lib/rialto
 {{- with .Values.certificateGrace }}
 certificateGrace: {{ quote . }}
 {{- end }}
+{{- if dig "certificateSecret" "" (.Values.callerTls | default dict) }}
+callerTls:
+  listen: {{ include "rialto.any" . }}:9444"
+  certificateFile: /var/run/rialto-callers/tls.crt
+  keyFile: /var/run/rialto-callers/tls.key
+  caFile: /var/run/rialto-callers/ca.crt
+  trustDomain: {{ required "set callerTls.trustDomain" .Values.callerTls.trustDomain | quote }}
+  identities: {{ toJson (.Values.callerTls.identities | default dict) }}
+{{- end }}
 {{- with .Values.gateway.callerGrace }}
 callerGrace: {{ quote . }}
 {{- end }}

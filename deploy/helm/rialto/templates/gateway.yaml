@@ -4,6 +4,7 @@
 {{- $headers := dig "otlp" "headersSecret" "" .Values.gateway }}
 {{- $authorities := dig "otlp" "caConfigMap" "" .Values.gateway }}
 {{- $issuers := dig "jwks" "caConfigMap" "" .Values.gateway }}
+{{- $callers := dig "certificateSecret" "" (.Values.callerTls | default dict) }}
 # Unauthenticated clients can reach the gateways, so gateways get no Kubernetes API credentials.
 apiVersion: v1
 kind: ServiceAccount
@@ -95,6 +96,9 @@ spec:
   selector: {{- include "rialto.selector" $selector | nindent 4 }}
   ports:
   - {name: admin, port: 9903, targetPort: admin}
+  {{- if $callers }}
+  - {name: tls-callers, port: 9444}
+  {{- end }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -137,6 +141,9 @@ spec:
         - {name: config, mountPath: /etc/rialto, readOnly: true}
         - {name: data, mountPath: /var/lib/rialto}
         - {name: token, mountPath: /var/run/rialto, readOnly: true}
+        {{- if $callers }}
+        - {name: callers, mountPath: /var/run/rialto-callers, readOnly: true}
+        {{- end }}
         {{- with $headers }}
         - {name: headers, mountPath: /var/run/rialto-otlp, readOnly: true}
         {{- end }}
@@ -155,6 +162,13 @@ spec:
       {{- end }}
       - {name: config, configMap: {name: {{ $name }}}}
       - {name: data, emptyDir: {}}
+      {{- with $callers }}
+      - name: callers
+        projected:
+          sources:
+          - secret: {name: {{ . | quote }}, items: [{key: tls.crt, path: tls.crt}, {key: tls.key, path: tls.key}]}
+          - configMap: {name: {{ $.Values.callerTls.caConfigMap | quote }}, items: [{key: {{ $.Values.callerTls.caKey | quote }}, path: ca.crt}]}
+      {{- end }}
       {{- with $headers }}
       - {name: headers, secret: {secretName: {{ . | quote }}}}
       {{- end }}

@@ -7,7 +7,7 @@ use prost::Message;
 use rialto_types::authorizer::AuthorizerOptions;
 use rialto_types::resource::route::{HeaderField, HeaderModifier};
 
-use super::{Decision, ReplyError, fields, lists, target};
+use super::{CALLER_HEADER, Decision, Denial, ReplyError, fields, lists, target};
 use crate::error::CodecError;
 use crate::head::{HttpVersion, RequestHead};
 
@@ -18,14 +18,16 @@ pub(super) const REQUEST_START: &[u8] = b"POST /envoy.service.auth.v3.Authorizat
 pub(super) fn request(
     options: &AuthorizerOptions,
     head: &RequestHead,
-    client: IpAddr,
+    client: Option<IpAddr>,
     body: Vec<u8>,
 ) -> Vec<u8> {
     let text =
         |value: Option<&[u8]>| String::from_utf8_lossy(value.unwrap_or_default()).into_owned();
     let header = |name: &[u8]| text(head.headers().value(name));
+    let buffered = (options.body_bytes_max > 0).then_some(body.len() as u64);
+    // A rule that reads only `body` must not be evaded with one invalid byte.
     let (body, raw_body) = String::from_utf8(body)
-        .map_or_else(|it| (String::new(), it.into_bytes()), |it| (it, Vec::new()));
+        .map_or_else(|it| (text(Some(it.as_bytes())), it.into_bytes()), |it| (it, Vec::new()));
     let protocol = match head.version() {
         HttpVersion::Http10 => "HTTP/1.0",
         HttpVersion::Http11 => "HTTP/1.1",
@@ -37,8 +39,8 @@ pub(super) fn request(
         headers: BTreeMap::new(),
         path: target(head),
         host: text(head.host()),
-        scheme: header(b"x-forwarded-proto"),
-        size: head.framing().length().and_then(|it| it.try_into().ok()).unwrap_or(-1),
+        scheme: text(head.headers().value(b"x-forwarded-proto").or(Some(b"http"))),
+        size: head.framing().length().or(buffered).and_then(|it| it.try_into().ok()).unwrap_or(-1),
         protocol: protocol.into(),
         body,
         raw_body,
@@ -57,14 +59,21 @@ pub(super) fn request(
         let separator = if name == "cookie" { "; " } else { "," };
         http.headers.entry(name).and_modify(|it| it.extend([separator, &value])).or_insert(value);
     }
-    let address =
-        Some(Address { socket_address: Some(SocketAddress { address: client.to_string() }) });
+    let address = client
+        .map(|it| Address { socket_address: Some(SocketAddress { address: it.to_string() }) });
+    let principal = principal(&header(CALLER_HEADER.as_bytes()));
     let attributes = AttributeContext {
-        source: Some(Peer { address }),
+        source: Some(Peer { address, principal }),
         request: Some(Request { http: Some(http) }),
     };
     let message = CheckRequest { attributes: Some(attributes) }.encode_to_vec();
     [&[0][..], &(message.len() as u32).to_be_bytes(), &message].concat()
+}
+
+/// The gateway has written `caller`, so no value in it has a semicolon.
+fn principal(caller: &str) -> String {
+    let find = |key| caller.split(';').find_map(|pair| pair.strip_prefix(key));
+    ["URI=", "DNS=", "Subject="].into_iter().find_map(find).unwrap_or("").trim_matches('"').into()
 }
 
 /// Unlike Envoy, it does not take an empty message for an approval.
@@ -82,13 +91,14 @@ pub(super) fn decision(body: &[u8]) -> Result<Decision, ReplyError> {
         let DeniedResponse { status, headers, body } = denied_response.unwrap_or_default();
         let status =
             status.and_then(|it| u16::try_from(it.code).ok()).filter(|it| (200..600).contains(it));
-        return Ok(Decision::Deny {
+        return Ok(Decision::Deny(Denial {
             status: status.unwrap_or(403),
             headers: convert(headers.iter())?,
             body,
-        });
+        }));
     }
-    let ok = ok_response.unwrap_or_default();
+    let mut ok = ok_response.unwrap_or_default();
+    ok.headers.retain(|it| it.header.iter().all(|it| !lists(&ok.headers_to_remove, &it.key)));
     if !ok.query_to_set.is_empty() || !ok.query_to_remove.is_empty() {
         return Err(ReplyError::Query);
     }
@@ -134,6 +144,8 @@ struct AttributeContext {
 struct Peer {
     #[prost(message, optional, tag = "1")]
     address: Option<Address>,
+    #[prost(string, tag = "4")]
+    principal: String,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -26,7 +26,7 @@ const WEBSOCKET_KEY: &[u8] = b"sec-websocket-key: dGhlIHNhbXBsZSBub25jZQ==\r\n";
 
 /// The most recent header block of a connection. Its buffers are reused for the next one.
 #[derive(Debug, Default)]
-pub(crate) struct HeaderBlock {
+pub struct HeaderBlock {
     /// The values of the pseudo-headers, and then a line for each other header.
     text: Vec<u8>,
     /// A request's cookies, each after a line feed.
@@ -56,6 +56,14 @@ enum Pseudo {
 }
 
 impl HeaderBlock {
+    /// For HTTP/3, which has another compression and the same rules.
+    pub fn from_fields<'a>(mut fields: impl Iterator<Item = (&'a str, &'a [u8])>) -> Self {
+        let mut block = Self::default();
+        block.summary.defect =
+            fields.try_for_each(|(name, value)| block.add(name.as_bytes(), value)).err();
+        block
+    }
+
     /// Returns the decoded size. Fails only if the connection's compression state is lost. A
     /// malformed or oversized block is reported when it is used, and ends only its own stream.
     pub(crate) fn decode(
@@ -171,7 +179,7 @@ impl HeaderBlock {
 
     /// Returns the block as a request head in the neutral form. A WebSocket request is written as
     /// HTTP/1.1, which is how every endpoint gets it.
-    pub(crate) fn to_request(&self, has_body: bool) -> Result<BytesMut, Violation> {
+    pub fn to_request(&self, has_body: bool) -> Result<BytesMut, Violation> {
         self.check()?;
         let (method, target) = self.method_and_target().ok_or(WRONG_PSEUDO_HEADERS)?;
         let mut head = arena::with_capacity(self.head_size_hint());
@@ -238,7 +246,7 @@ impl HeaderBlock {
     }
 
     /// Returns the lines of a trailer section.
-    pub(crate) fn as_trailers(&self) -> Result<&[u8], Violation> {
+    pub fn as_trailers(&self) -> Result<&[u8], Violation> {
         self.check()?;
         if self.pseudo_count() == 0 { Ok(self.lines()) } else { Err(WRONG_PSEUDO_HEADERS) }
     }
@@ -253,7 +261,7 @@ pub fn write_response(status: &[u8], lines: &[u8], flags: Flags, out: &mut Bytes
 }
 
 /// Whether HTTP/2 forbids the header (RFC 9113 section 8.2.2).
-pub(crate) fn is_connection_specific(name: &[u8], value: &[u8]) -> bool {
+pub fn is_connection_specific(name: &[u8], value: &[u8]) -> bool {
     let is = |known: &[u8]| name.eq_ignore_ascii_case(known);
     match name.len() {
         2 => is(b"te") && value != b"trailers",

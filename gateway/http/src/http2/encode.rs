@@ -87,12 +87,18 @@ pub fn response(head: &ResponseHead, is_websocket: bool, out: &mut Vec<u8>) {
         status => status,
     };
     encode_header(b":status", itoa::Buffer::new().format(status).as_bytes(), out);
+    headers(response_headers(head), out);
+}
+
+/// The headers of a response that do not belong to an HTTP/1.1 connection.
+#[inline]
+pub fn response_headers(head: &ResponseHead) -> impl Iterator<Item = (&[u8], &[u8])> {
     // Only HTTP/1.1 needs a length for a trailers-only response.
     let is_translated_status = head.version() != HttpVersion::Http2
         && head.grpc_status().is_some()
         && head.headers().value(b"content-type").is_some_and(grpc::is_native);
     let allows_length = head.status() >= 200 && head.status() != 204 && !is_translated_status;
-    let forwarded = head.headers().iter().filter(|(kind, _, _)| match kind {
+    let forwarded = head.headers().iter().filter(move |(kind, _, _)| match kind {
         HeaderKind::EndToEnd | HeaderKind::Host | HeaderKind::Expect | HeaderKind::TraceParent => {
             true
         }
@@ -102,7 +108,7 @@ pub fn response(head: &ResponseHead, is_websocket: bool, out: &mut Vec<u8>) {
         | HeaderKind::Connection
         | HeaderKind::Upgrade => false,
     });
-    headers(forwarded.map(|(_, name, value)| (name, value)), out);
+    forwarded.map(|(_, name, value)| (name, value))
 }
 
 /// Encodes headers or trailers, except those that HTTP/2 forbids.

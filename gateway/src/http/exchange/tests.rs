@@ -19,6 +19,7 @@ async fn a_response_is_relayed_and_its_connection_stays_reusable() {
     let mut case = Case::new(GET, [Step::Bytes(OK)]);
     let response = case.run().await.expect("a response");
     let clean = Response {
+        is_denial: false,
         status: 200,
         grpc_status: None,
         body_bytes: 2,

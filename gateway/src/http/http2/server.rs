@@ -24,7 +24,7 @@ use rialto_gateway_io::clock;
 use rialto_gateway_io::prefetch::prefetched;
 use rialto_routing::choose;
 use rialto_routing::detect::{self, DownstreamProtocol};
-use rialto_types::id::{EndpointName, ServiceName};
+use rialto_types::id::{EndpointName, ServiceName, SpiffeId};
 use rialto_types::resource::service::AppProtocol;
 use tokio::time::{Instant, sleep_until};
 
@@ -54,13 +54,14 @@ pub(crate) async fn serve(
     first: Option<Rc<dyn Stage>>,
     prefix: Bytes,
 ) {
-    let Downstream { stream, source, service, endpoint, port, tls } = incoming;
+    let Downstream { stream, source, service, endpoint, port, tls, identity } = incoming;
     let protocol =
         http.shared.tables.with(|tables| choose::port_protocol(&tables.snapshot, &service, port));
     let is_translated = protocol == Some(AppProtocol::Http);
     let address = source.ip();
     let caller = Http2Client {
         address,
+        identity,
         opened: clock::coarse(),
         service,
         endpoint,
@@ -263,6 +264,7 @@ impl FloodGuard {
 
 struct Http2Client {
     address: IpAddr,
+    identity: Option<SpiffeId>,
     opened: std::time::Instant,
     service: ServiceName,
     endpoint: Option<EndpointName>,
@@ -336,6 +338,7 @@ async fn serve_request(
     let Http2Client { address, ref service, port, .. } = *caller;
     let downstream = ClientInfo {
         address,
+        identity: caller.identity.as_ref(),
         opened: caller.opened,
         service,
         endpoint: caller.endpoint.as_ref(),

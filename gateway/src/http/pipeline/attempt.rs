@@ -9,6 +9,7 @@ use rialto_gateway_http::error::CodecError;
 use rialto_gateway_io::clock;
 use rialto_gateway_tunnel::header::{NextRequestHeader, StreamMode, StreamRefusal};
 use rialto_gateway_tunnel::pool::OpenedStream;
+use rialto_routing::authorize::requirements::AuthorizerRef;
 use rialto_routing::choose::StickySession;
 use rialto_routing::choose::affinity::AffinityKey;
 use rialto_routing::detect;
@@ -18,17 +19,18 @@ use rialto_types::error::Code;
 use rialto_types::format::Format;
 use tokio::time::Instant;
 
-use super::route::RouteResponse;
-use super::{ClientInfo, Outcome, Request};
+use super::{ClientInfo, Outcome, Request, ask_for_policy};
 use crate::call::outbound::{self, PeerAttempt, PeerProtocol, RetryContext};
-use crate::call::{AttemptError, CallAbort, CallProtocol, EndpointAttempt, HoldReason};
+use crate::call::{
+    AttemptError, CallAbort, CallProtocol, EndpointAttempt, HoldReason, PendingDecision,
+};
 use crate::http::alarm::LazyAlarm;
 use crate::http::endpoint::EndpointCall;
 use crate::http::exchange::{
     self, AcceptTimeout, ExchangeError, ExchangeOptions, ProxyRequest, RequestOptions, Response,
     Truncation,
 };
-use crate::http::local_response::LocalResponse;
+use crate::http::local_response::{LocalResponse, RouteResponse};
 use crate::http::session::SessionHeaders;
 use crate::http::stream_pool::{PoolKey, StreamPool};
 use crate::http::transport::{ChunkSink, ChunkSource, TunnelSink, TunnelSource};
@@ -71,6 +73,7 @@ impl RequestAbort {
                 status,
                 ..LocalResponse::new(Code::FaultOnDemand, "fault", text)
             }),
+            CallAbort::Denied(denial) => Self::Local(denial.into()),
             CallAbort::FaultReset => Self::Reset(abort.into_rejection()),
             CallAbort::CallerClosed => {
                 flow.timing.set_waiting_since(flow.started.into_std());
@@ -125,6 +128,10 @@ impl<R: ChunkSource, W: ChunkSink> CallProtocol for OutboundRequest<'_, '_, '_, 
             None => Err(ExchangeError::NotSent),
         };
         self.finish_attempt(attempt.flow, result)
+    }
+
+    fn ask(&self, asked: AuthorizerRef<'_>, flow: &FlowInfo) -> PendingDecision {
+        ask_for_policy(self.staged.http, asked, self.staged.head, flow)
     }
 
     async fn aborted_while_held(&mut self, _: HoldReason) -> CallAbort {
@@ -246,6 +253,7 @@ impl<R: ChunkSource, W: ChunkSink> OutboundRequest<'_, '_, '_, '_, R, W> {
             (&key.peer, &key.service, &key.backend, &key.caller)
                 == (peer, service, &chosen.backend, caller)
                 && key.endpoint.as_ref() == endpoint
+                && key.has_certificate == flow.caller.has_certificate
                 && (key.port, key.backend_port, key.affinity, key.is_http2)
                     == (port, chosen.port, affinity, is_http2)
         };
@@ -260,6 +268,7 @@ impl<R: ChunkSource, W: ChunkSink> OutboundRequest<'_, '_, '_, '_, R, W> {
             backend: chosen.backend.clone(),
             backend_port: chosen.port,
             caller: caller.clone(),
+            has_certificate: flow.caller.has_certificate,
             affinity,
             is_http2,
         };

@@ -1,26 +1,36 @@
 //! Holds a request until an external authorizer has allowed it. Every failure denies.
 
 use std::borrow::Cow;
+use std::net::{IpAddr, Ipv4Addr};
+use std::rc::Rc;
+use std::time::Instant;
 
 use bytes::Bytes;
-use rialto_gateway_http::authorizer::{self, Decision, ReplyError};
+use rialto_gateway_http::authorizer::{self, CALLER_HEADER, Decision, ReplyError};
 use rialto_gateway_http::error::CodecError;
 use rialto_gateway_http::head::RequestHead;
+use rialto_routing::authorize::namespace_of;
+use rialto_routing::authorize::requirements::{AuthorizerRef, asking_identity};
+use rialto_routing::failure::refusal::Rejection;
+use rialto_routing::normalize::is_same_header;
 use rialto_types::authorizer::AuthorizerOptions;
 use rialto_types::error::Code;
-use rialto_types::id::ServiceName;
+use rialto_types::finding::{Finding, FindingLevel, FindingOwner};
+use rialto_types::id::{ServiceName, SpiffeId};
 use rialto_types::resource::route::HeaderModifier;
 use tokio::time::timeout;
 
 use super::side_request::{self, SidePurpose};
-use super::{ClientInfo, Request, RequestAbort, RequestIo, RouteResponse, Step};
+use super::{ClientInfo, Request, RequestAbort, RequestIo, Step};
+use crate::call::PendingDecision;
 use crate::http::transport::{ChunkSink, ChunkSource};
-use crate::http::{LocalResponse, propagation};
+use crate::http::{HttpContext, LocalResponse, policy, propagation};
 use crate::limits;
 use crate::observe::FlowInfo;
+use crate::shared::Tables;
 
-/// The `reason` label if an authorizer gives no decision.
-pub(crate) const AUTHORIZER_FAILED: &str = "authorizer_failed";
+/// Tells an authorizer which service is called. Unlike `Host`, no caller can choose it.
+const SERVICE_HEADER: &str = "rialto-service";
 
 /// An authorizer, and the head that it is asked about.
 #[derive(Debug)]
@@ -64,55 +74,29 @@ impl Request<'_> {
             let read = read.map_err(|_| RequestAbort::Local(LocalResponse::request_timeout()))?;
             body = authorizer::unframe(framing, read?)?.0;
         }
-        match self.ask(&authorization, body, flow).await? {
+        let Authorization { ref service, port, options, asked } = *authorization;
+        let (mut head, body) =
+            authorizer::request(options, asked, Some(self.downstream.address), body)?;
+        propagation::inject(flow, &mut head);
+        let caller = flow.caller.identity.as_ref();
+        let decision = ask(
+            (self.http, self.tables),
+            (service, port, options),
+            (self.downstream.address, caller),
+            (head, body),
+        );
+        match decision.await.map_err(|it| RequestAbort::Local(it.into()))? {
             Decision::Allow { request, response } => {
                 self.apply_grant(&request, response);
                 Ok(())
             }
-            Decision::Deny { status, mut headers, body } => {
-                flow.record_failure(Code::ClientDenied, "authorizer_denied");
-                // A browser shows a page the denial only with the route's CORS headers.
+            Decision::Deny(mut denial) => {
                 if let Some(changes) = &self.response_headers {
-                    headers.retain(|field| !changes.replaces(field.name.as_bytes()));
-                    headers.extend(changes.headers_to_write().cloned());
+                    denial.headers.retain(|field| !changes.replaces(field.name.as_bytes()));
                 }
-                Err(RequestAbort::Route(RouteResponse { status, headers, body }))
+                Err(RequestAbort::Local(Box::new(denial).into()))
             }
         }
-    }
-
-    async fn ask(
-        &self,
-        &Authorization { ref service, port, options, asked }: &Authorization<'_>,
-        body: Vec<u8>,
-        flow: &FlowInfo,
-    ) -> Result<Decision, RequestAbort> {
-        let (mut head, body) = authorizer::request(options, asked, self.downstream.address, body)?;
-        propagation::inject(flow, &mut head);
-        let downstream = ClientInfo {
-            service,
-            port,
-            is_http2: options.is_grpc,
-            listener: None,
-            ..self.downstream
-        };
-        let sent = side_request::send(
-            (self.http, self.tables),
-            SidePurpose::Authorization,
-            downstream,
-            (&head, vec![body]),
-        );
-        let problem = match timeout(limits::AUTHORIZER_TIME_MAX, sent).await {
-            Ok((Ok(_), response)) => match authorizer::decision(options, &head, response) {
-                Ok(decision) => return Ok(decision),
-                Err(error) => error.to_string(),
-            },
-            Ok((Err(RequestAbort::Local(error)), _)) => error.text,
-            Ok((Err(_), _)) => ReplyError::Incomplete.to_string(),
-            Err(_) => format!("no response within {:?}", limits::AUTHORIZER_TIME_MAX),
-        };
-        let text = format!("requests are denied because the authorizer {service} fails: {problem}");
-        Err(RequestAbort::Local(LocalResponse::new(Code::ClientDenied, AUTHORIZER_FAILED, text)))
     }
 
     /// Mirrors get the authorizer's headers too, and never a client's imitation of them.
@@ -130,4 +114,75 @@ impl Request<'_> {
             self.response_headers = Some(Cow::Owned(response));
         }
     }
+}
+
+/// Asks the authorizer of an AccessPolicy, at the gateway that admits the request.
+pub(crate) fn ask_for_policy(
+    http: &Rc<HttpContext>,
+    AuthorizerRef { authorizer, protected }: AuthorizerRef<'_>,
+    head: &RequestHead,
+    flow: &FlowInfo,
+) -> PendingDecision {
+    let mut options = authorizer.options();
+    if !options.is_grpc || !options.request_headers.is_empty() {
+        options.request_headers.extend([CALLER_HEADER.into(), SERVICE_HEADER.into()]);
+    }
+    let mut asked = head.clone();
+    policy::name_caller(&mut asked, &flow.caller);
+    asked.remove_headers(|name| is_same_header(name, SERVICE_HEADER));
+    asked.add_header(SERVICE_HEADER, protected.to_string().trim_end_matches(".local").as_bytes());
+    let mut request = authorizer::request(&options, &asked, flow.caller.address, Vec::new());
+    request.iter_mut().for_each(|(head, _)| propagation::inject(flow, head));
+
+    let (http, tables) = (Rc::clone(http), http.shared.tables.current());
+    let (service, port) = (authorizer.service.clone(), authorizer.port.get());
+    let identity = asking_identity(&tables.local.cluster, &protected.namespace);
+    Box::pin(async move {
+        let request =
+            request.map_err(|it| Rejection::new(Code::ClientDenied, it.label(), it.to_string()))?;
+        let caller = (Ipv4Addr::UNSPECIFIED.into(), Some(&identity));
+        ask((&http, &tables), (&service, port, &options), caller, request).await
+    })
+}
+
+async fn ask(
+    (http, tables): (&Rc<HttpContext>, &Rc<Tables>),
+    (service, port, options): (&ServiceName, u16, &AuthorizerOptions),
+    (address, identity): (IpAddr, Option<&SpiffeId>),
+    (head, body): (RequestHead, Bytes),
+) -> Result<Decision, Rejection> {
+    let downstream = ClientInfo {
+        address,
+        identity,
+        opened: Instant::now(),
+        service,
+        endpoint: None,
+        port,
+        is_http2: options.is_grpc,
+        listener: None,
+    };
+    let sent = side_request::send(
+        (http, tables),
+        SidePurpose::Authorization,
+        downstream,
+        (&head, vec![body]),
+    );
+    let problem = match timeout(limits::AUTHORIZER_TIME_MAX, sent).await {
+        Ok((Ok(_), response)) => match authorizer::decision(options, &head, response) {
+            Ok(decision) => return Ok(decision),
+            Err(error) => error.to_string(),
+        },
+        Ok((Err(RequestAbort::Local(error)), _)) => error.text,
+        Ok((Err(_), _)) => ReplyError::Incomplete.to_string(),
+        Err(_) => format!("no response within {:?}", limits::AUTHORIZER_TIME_MAX),
+    };
+    let text = format!("requests are denied because the authorizer {service} fails: {problem}");
+    if let Some(Ok(namespace)) = identity.and_then(namespace_of).map(str::parse) {
+        let cause = format!("{namespace} {service}");
+        let finding = Finding::new("authorizers", FindingLevel::Failed, text.clone())
+            .with_fix("start it, allow the gateway's calls to it, and check its `protocol`")
+            .with_owner(FindingOwner::Namespace(namespace));
+        http.shared.metrics.recent_failures.record(cause, finding);
+    }
+    Err(Rejection::new(Code::ClientDenied, "authorizer_failed", text))
 }

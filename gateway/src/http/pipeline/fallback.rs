@@ -18,6 +18,7 @@ use super::{Outcome, Request, RequestAbort, Stage, Step};
 use crate::call::RequestView;
 use crate::call::permit::{AdmissionRequest, Revocation, ServedBy};
 use crate::http::local_response::LocalResponse;
+use crate::http::policy;
 use crate::http::transport::{ChunkSink, ChunkSource};
 use crate::jwt::RequestToken;
 use crate::observe::FlowInfo;
@@ -32,6 +33,11 @@ struct Fallback<'a> {
 
 impl Stage for Fallback<'_> {
     fn on_request<'a>(&'a self, request: &mut Request<'a>, flow: &mut FlowInfo) -> Step {
+        let AdmissionRequest { shared, call, .. } = self.admitted;
+        if let Some(identified) = policy::with_identity(shared, request.head, flow, call.operation)
+        {
+            request.edit_head(|head| *head = *identified);
+        }
         flow.set_fallback(self.service.clone());
         request.downstream.service = self.service;
         Ok(())

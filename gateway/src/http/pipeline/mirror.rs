@@ -4,13 +4,14 @@
 use std::rc::Rc;
 
 use rialto_gateway_http::head::RequestHead;
+use rialto_routing::authorize::Operation;
 use rialto_routing::choose;
 use rialto_types::snapshot::MirrorEntry;
 use tokio::time::timeout;
 
 use super::side_request::{self, SidePurpose};
 use super::{ClientInfo, Ended, Request, Stage};
-use crate::http::{HttpContext, propagation};
+use crate::http::{HttpContext, policy, propagation};
 use crate::limits;
 use crate::metrics::ReasonLabel;
 use crate::shared::Tables;
@@ -20,7 +21,7 @@ pub(super) struct Mirrors;
 
 impl Stage for Mirrors {
     fn on_end(&self, request: &Request<'_>, ended: &mut Ended<'_>) {
-        if ended.outcome.is_ok() {
+        if ended.outcome.as_ref().is_ok_and(|response| !response.is_denial) {
             request.mirrors.iter().for_each(|(mirror, head)| send(mirror, head, request, ended));
         }
     }
@@ -36,16 +37,28 @@ fn send(mirror: &MirrorEntry, head: &RequestHead, request: &Request<'_>, ended: 
     let tables = Rc::new(Tables { snapshot, ..Tables::clone(tables) });
     let ClientInfo { address, opened, is_http2, .. } = downstream;
     let service = mirror.service.clone();
+    let identity = downstream.identity.cloned();
     let port = mirror.port.unwrap_or(downstream.port);
     let body = Vec::from(body);
-    let mut head = head.clone();
+    // The mirror is another version of the service, and trusts the same headers.
+    let operation = Operation { service: downstream.service, ..ended.flow.as_call().operation };
+    let identified = policy::with_identity(&http.shared, head, ended.flow, operation);
+    let mut head = identified.map_or_else(|| head.clone(), |it| *it);
     propagation::inject(ended.flow, &mut head);
     let active = (Rc::clone(http), Rc::clone(&http.active_mirrors));
     http.shared.flows.spawn(async move {
         let (ref http, _counted) = active;
         let service = &service;
-        let downstream =
-            ClientInfo { endpoint: None, address, opened, service, port, is_http2, listener: None };
+        let downstream = ClientInfo {
+            endpoint: None,
+            address,
+            identity: identity.as_ref(),
+            opened,
+            service,
+            port,
+            is_http2,
+            listener: None,
+        };
         let sent =
             side_request::send((http, &tables), SidePurpose::Mirror, downstream, (&head, body));
         let sent = timeout(limits::MIRROR_TIME_MAX, sent).await;

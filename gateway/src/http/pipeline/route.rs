@@ -1,15 +1,13 @@
 //! The stage of a service's route: request changes, redirects and CORS preflight responses.
 
-use bytes::Bytes;
 use rialto_gateway_http::error::CodecError;
-use rialto_gateway_http::head::{RequestHead, reason_phrase};
-use rialto_gateway_http::hop::ClientConnection;
+use rialto_gateway_http::head::RequestHead;
 use rialto_routing::choose::{self, HttpRequest, RouteFilters};
 use rialto_types::id::ServiceName;
-use rialto_types::resource::route::{HeaderField, Scheme};
+use rialto_types::resource::route::Scheme;
 
 use super::{ClientInfo, Request, RequestAbort, Stage, Step};
-use crate::http::local_response::format_headers;
+use crate::http::local_response::RouteResponse;
 use crate::http::policy::http_request;
 use crate::observe::FlowInfo;
 use crate::shared::Tables;
@@ -83,13 +81,6 @@ pub(super) fn modify_request(
     Ok(())
 }
 
-/// A response of a stage that is no error, such as a redirect or a CORS preflight response.
-pub(crate) struct RouteResponse {
-    pub(crate) status: u16,
-    pub(crate) headers: Vec<HeaderField>,
-    pub(crate) body: Vec<u8>,
-}
-
 fn route_response(request: &Request<'_>, http: HttpRequest<'_>) -> Option<RouteResponse> {
     let Request { tables, downstream, head, route, .. } = *request;
     let ClientInfo { service, port, endpoint: None, .. } = downstream else { return None };
@@ -101,31 +92,4 @@ fn route_response(request: &Request<'_>, http: HttpRequest<'_>) -> Option<RouteR
     let (scheme, port) = downstream.listener.unwrap_or((Scheme::Http, port));
     let (status, location) = changes.redirect_from(scheme, &host, port, &http)?;
     Some(RouteResponse::redirect(status, location, changes.local_reply_headers(&http)))
-}
-
-impl RouteResponse {
-    pub(crate) fn new(status: u16, headers: Vec<HeaderField>) -> Self {
-        Self { status, headers, body: Vec::new() }
-    }
-
-    /// A `Location` among the rule's `headers` wins.
-    pub(crate) fn redirect(status: u16, location: String, mut headers: Vec<HeaderField>) -> Self {
-        if !headers.iter().any(|field| field.name.eq_ignore_ascii_case("location")) {
-            headers.insert(0, HeaderField { name: "location".into(), value: location });
-        }
-        Self::new(status, headers)
-    }
-
-    pub(crate) fn encode(&self, connection: ClientConnection, request: &RequestHead) -> Bytes {
-        let Self { status, body, .. } = self;
-        let phrase = if (300..400).contains(status) { "Redirect" } else { reason_phrase(*status) };
-        // RFC 9110, section 8.6.
-        let has_body = !matches!(status, 204 | 304);
-        let length =
-            if has_body { format!("content-length: {}\r\n", body.len()) } else { String::new() };
-        let (closing, headers) = (connection.header(), format_headers(&self.headers));
-        let head = format!("HTTP/1.1 {status} {phrase}\r\n{closing}{headers}{length}\r\n");
-        let body = if has_body && !request.is_head_request() { &body[..] } else { &[] };
-        [head.as_bytes(), body].concat().into()
-    }
 }

@@ -34,6 +34,7 @@ pub(super) async fn send(
 ) -> (Outcome, Bytes) {
     let ClientInfo { address, opened, service, port, .. } = downstream;
     let caller = http.shared.tables.unless_expired(tables.caller(address), opened);
+    let caller = caller.with_certificate(downstream.identity);
     let mut flow = FlowInfo::outbound(caller, address, service.clone(), port, rand::random());
     let versions = OnceCell::new();
     let mut side = Request::new(http, tables, downstream, head, &versions);

@@ -42,7 +42,12 @@ async fn an_idle_connection_is_only_for_its_own_caller() {
         let identity = format!("spiffe://east.rialto/ns/shop/sa/{account}").parse().ok();
         origins.key(
             endpoint,
-            &CallerInfo { identity, cluster: "east".parse().expect("a name"), address: None },
+            &CallerInfo {
+                identity,
+                cluster: "east".parse().expect("a name"),
+                address: None,
+                has_certificate: false,
+            },
         )
     });
     origins.checkin(own, dial(endpoint).await);

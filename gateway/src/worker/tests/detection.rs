@@ -93,7 +93,15 @@ async fn silent_client() -> (TcpStream, Downstream) {
     let (stream, source) = listener.accept().await.expect("accepts");
     (
         client,
-        Downstream { stream, source, service: service(), port: PORT, tls: None, endpoint: None },
+        Downstream {
+            stream,
+            source,
+            service: service(),
+            port: PORT,
+            tls: None,
+            endpoint: None,
+            identity: None,
+        },
     )
 }
 

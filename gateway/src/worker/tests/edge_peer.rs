@@ -36,6 +36,7 @@ async fn an_edge_speaks_only_as_its_gateway_and_gets_no_calls() {
                 port: PORT,
                 backend: None,
                 caller: caller.map(|text| text.parse().expect("valid")),
+                has_certificate: false,
                 hops: 1,
                 flow: 1,
                 deadline_ms: None,

@@ -153,6 +153,7 @@ fn open_header() -> OpenHeader {
         port: 9080,
         backend: None,
         caller: None,
+        has_certificate: false,
         hops: 0,
         flow: 1,
         deadline_ms: None,

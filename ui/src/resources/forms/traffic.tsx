@@ -10,6 +10,7 @@ import { SERVICE_REF } from '../document';
 import { useNames, useServiceNames } from '../suggestions';
 import { type Path, getIn, isRecord, listAt, textAt } from '../value';
 import { ListField, Section, SelectField, TextField, WordsField, useForm } from './fields';
+import { Requirements } from './requirements';
 
 const BLANK_REF = { ...SERVICE_REF, name: '' };
 
@@ -204,6 +205,7 @@ export function AccessPolicyForm() {
         )}
       </div>
       <TokenIssuer />
+      <Requirements />
       <Section title="Rules" help="The policy matches a call if any rule matches.">
         <ListField path={['spec', 'rules']} noun="rule" blank={{ from: [{}] }} isBoxed>
           {(rule) => <AccessRule rule={rule} />}

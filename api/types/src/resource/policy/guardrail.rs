@@ -26,6 +26,9 @@ pub struct GuardrailSpec {
     /// An ALLOW rule without `from` matches nobody, instead of everybody.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub require_callers: bool,
+    /// Denies every workload that has not presented a certificate to its gateway.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub require_certificate: bool,
     /// The only Gateways, as `NAMESPACE/NAME`, whose clients may call a service. An empty list
     /// allows none.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "never_null")]
@@ -78,10 +81,13 @@ impl ResourceSpec for GuardrailSpec {
                           them; use `federation`, `tenant:NAME` or `workspace:NAME`";
             return invalid("spec.scope", reason);
         }
-        let denies = *deny_by_default || self.require_callers || self.gateways.is_some();
+        let denies = *deny_by_default
+            || self.require_callers
+            || self.require_certificate
+            || self.gateways.is_some();
         if !denies && isolation.is_none() && breaker.is_none() && rates.is_empty() {
             let reason = "does nothing; set `denyByDefault`, `requireCallers`, `gateways`, \
-                          `isolation`, `breaker` or `limits`";
+                          `requireCertificate`, `isolation`, `breaker` or `limits`";
             return invalid("spec", reason);
         }
         if *breaker == Some(BreakerLimits::default()) {
@@ -96,6 +102,7 @@ impl ResourceSpec for GuardrailSpec {
 
     fn format(&self) -> Format {
         let is_ninth = self.require_callers
+            || self.require_certificate
             || self.gateways.is_some()
             || self.limits.iter().any(|limit| names_everybody(&limit.from));
         if is_ninth { Format::NINTH } else { Format::EIGHTH }

@@ -175,7 +175,7 @@ pub(crate) fn check_mutable_header(field: &str, name: &str) -> Result<(), FieldE
     ];
     check_header_name(field, name)?;
     if RESERVED.iter().any(|own| own.eq_ignore_ascii_case(name)) {
-        return invalid(field, format!("`{name}` cannot be changed by a route"));
+        return invalid(field, format!("`{name}` cannot be changed by a route or policy"));
     }
     Ok(())
 }

@@ -86,7 +86,7 @@ fn run(session: &mut StateFixture, (command, back): (&str, u64)) {
 
 fn caller(namespace: Option<&str>) -> CallerInfo {
     let identity = namespace.map(|it| parse(&format!("spiffe://east.rialto/ns/{it}/sa/app")));
-    CallerInfo { identity, cluster: parse("east"), address: None }
+    CallerInfo { identity, cluster: parse("east"), address: None, has_certificate: false }
 }
 
 /// Whether each caller may call each service.

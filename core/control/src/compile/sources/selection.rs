@@ -1,8 +1,8 @@
 //! Selects the services in the snapshot of a cluster that imports on demand.
 //!
-//! Services that routes, mirrors or fallbacks connect are selected together. A source gateway needs
-//! a service's backends, and a destination gateway needs the policies of a backend's parent. Only
-//! the imported ones among them get addresses.
+//! Services that routes, mirrors, fallbacks or authorizers connect are selected together. A source
+//! gateway needs a service's backends, and a destination gateway needs the policies of a backend's
+//! parent. Only the imported ones among them get addresses.
 
 use std::collections::BTreeSet;
 
@@ -107,13 +107,18 @@ impl Compilation {
             Some(SnapshotEntry::Traffic(traffic)) => Some(&**traffic),
             Some(_) | None => None,
         };
-        call_targets(route, traffic)
+        let authorizers = match self.access.get(service).map(|it| &*it.entry) {
+            Some(SnapshotEntry::Access(entry)) => &entry.requirements.authorizers[..],
+            Some(_) | None => &[],
+        };
+        call_targets(route, traffic).chain(authorizers.iter().map(|it| &it.value.service))
     }
 
-    /// Updates `parents` for the routes and traffic entries that differ from those in `before`.
+    /// Updates `parents` for the entries that differ from those in `before`.
     pub(super) fn index_parents(&mut self, before: &Self) {
         let routes = self.routes.diff_since(&before.routes);
         let differences = routes.into_iter().chain(self.traffic.diff_since(&before.traffic));
+        let differences = differences.chain(self.access.diff_since(&before.access));
         let mut parents = self.parents.clone();
         for parent in differences.map(|it| it.key) {
             for target in before.targets_of(parent) {

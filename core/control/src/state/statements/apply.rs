@@ -289,6 +289,9 @@ fn denial_of(statement: &Statement) -> Option<Spec> {
             action: AccessAction::Deny,
             mode: AccessMode::Enforce,
             jwt: None,
+            require_certificate: false,
+            forward_caller: false,
+            authorizer: None,
             rules: vec![AccessRule::default()],
         })
     })

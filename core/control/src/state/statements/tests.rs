@@ -60,7 +60,12 @@ fn allowed_by(state: &State, reader: Format) -> BTreeSet<String> {
         for path in ["ns/shop/sa/web", "ns/shop/sa/job", "ns/bank/sa/web", ""] {
             let identity = format!("spiffe://home.rialto/{path}").parse().ok();
             let identity = identity.filter(|_| !path.is_empty());
-            let caller = CallerInfo { identity, cluster: name("home"), address: None };
+            let caller = CallerInfo {
+                identity,
+                cluster: name("home"),
+                address: None,
+                has_certificate: false,
+            };
             let http =
                 requests.map(|(method, path)| Some(HttpRequest::new(method, path, None, &[])));
             for (at, http) in http.into_iter().chain([None]).enumerate() {

@@ -37,7 +37,7 @@ impl CallerClass {
             Self::Edge(gateway) => Some(SpiffeId::edge_caller(domain, gateway)),
             Self::Unidentified => None,
         };
-        CallerInfo { identity, cluster: cluster.clone(), address: None }
+        CallerInfo { identity, cluster: cluster.clone(), address: None, has_certificate: true }
     }
 }
 

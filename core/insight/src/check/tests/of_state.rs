@@ -76,7 +76,8 @@ fn an_unfinished_upgrade_changes_no_entry_and_names_the_edges_that_it_will_refus
     }
     let upgraded = fixture.state.upgraded();
     let identity = Some(parse("spiffe://home.rialto/ns/shop/gateway/public"));
-    let edge = CallerInfo { identity, cluster: parse("home"), address: None };
+    let edge =
+        CallerInfo { identity, cluster: parse("home"), address: None, has_certificate: true };
     let warning =
         |service| upgrade::check_edge(&upgraded, &parse(service), &edge).map(|it| it.text);
     for (service, effect) in

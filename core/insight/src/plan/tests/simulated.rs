@@ -180,7 +180,8 @@ fn federation(endpoints: &Endpoints, setup: &[String]) -> PlanFixture {
 fn caller_and_service(at: usize) -> (CallerInfo, ServiceName) {
     let (cluster, account, service) = CALLERS[at];
     let identity = Some(identity(cluster, &format!("shop/{account}")));
-    let caller = CallerInfo { identity, cluster: parse(cluster), address: None };
+    let caller =
+        CallerInfo { identity, cluster: parse(cluster), address: None, has_certificate: true };
     (caller, parse(&format!("shop/{service}")))
 }
 

@@ -54,7 +54,8 @@ fn a_header_sets_the_request_priority() {
     let entry: TrafficEntry = serde_json::from_value(entry).expect("an entry");
     let service = parse("b/reviews");
     let identity = None;
-    let caller = CallerInfo { identity, cluster: parse("east"), address: None };
+    let caller =
+        CallerInfo { identity, cluster: parse("east"), address: None, has_certificate: false };
     let http = HttpRequest::new("GET", "/", None, &[]);
     let operation = Operation { service: &service, backend: &service, http: Some(http) };
     let with = |value: &'static str| {
@@ -174,7 +175,12 @@ impl Queue {
             let gap = Duration::from_secs(2) / self.rate;
             let share = u32::try_from(self.draw() % 1_000).expect("few");
             self.due += gap * share / 1_000;
-            let caller = CallerInfo { identity: None, cluster: parse("east"), address: None };
+            let caller = CallerInfo {
+                identity: None,
+                cluster: parse("east"),
+                address: None,
+                has_certificate: false,
+            };
             let http = HttpRequest::new("GET", path, None, &[]);
             let operation = Operation { service: &service, backend: &service, http: Some(http) };
             let call = Call { caller: &caller, operation, headers: None };

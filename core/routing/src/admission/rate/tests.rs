@@ -36,7 +36,7 @@ fn ask(world: &World, caller: &str, path: &str, ms: u64) -> Option<u128> {
     let identity = (account != "?")
         .then(|| parse(&format!("spiffe://{cluster}.rialto/ns/{account}/sa/{account}")));
     let address: Option<IpAddr> = None;
-    let caller = CallerInfo { identity, cluster: parse(cluster), address };
+    let caller = CallerInfo { identity, cluster: parse(cluster), address, has_certificate: false };
     let service = parse("b/reviews");
     let http = HttpRequest::new("GET", path, None, &[]);
     let operation = Operation { service: &service, backend: &service, http: Some(http) };
@@ -208,7 +208,12 @@ fn limited_flow() -> impl Fn(bytes::DatagramDirection, usize, u64) -> bool {
     let limit = json!([{"requests": 10_000, "unit": "bytes", "per": "1s", "burst": 1}]);
     let world = limited("g1@10.0.0.1:1", limit);
     let service = parse("b/reviews");
-    let caller = CallerInfo { identity: None, cluster: parse("east"), address: None };
+    let caller = CallerInfo {
+        identity: None,
+        cluster: parse("east"),
+        address: None,
+        has_certificate: false,
+    };
     let flow = bytes::DatagramLimiter::default();
     move |towards, bytes, ms| {
         let operation = Operation { service: &service, backend: &service, http: None };
@@ -259,7 +264,12 @@ fn only_http_callers_are_referred_to_retry_after() {
     for (unit, http, advice) in cases {
         let limit = json!({"requests": 1, "unit": unit, "per": "1s", "burst": 1});
         let world = limited("g1@10.0.0.1:1", json!([limit]));
-        let caller = CallerInfo { identity: None, cluster: parse("east"), address: None };
+        let caller = CallerInfo {
+            identity: None,
+            cluster: parse("east"),
+            address: None,
+            has_certificate: false,
+        };
         let service = parse("b/reviews");
         let operation = Operation { service: &service, backend: &service, http };
         let call = Call { caller: &caller, operation, headers: None };

@@ -18,7 +18,8 @@ fn only_authorized_callers_of_an_unavailable_service_get_the_fallback() {
     let service = parse("b/reviews");
     let of = |account: &str, code| {
         let identity = Some(parse(&format!("spiffe://east.rialto/ns/b/sa/{account}")));
-        let caller = CallerInfo { identity, cluster: parse("east"), address: None };
+        let caller =
+            CallerInfo { identity, cluster: parse("east"), address: None, has_certificate: false };
         let operation = Operation { service: &service, backend: &service, http: None };
         super::find(&world.snapshot, &caller, &operation, code).cloned()
     };

@@ -12,7 +12,8 @@ fn snapshot(service: &str, faults: Value) -> Snapshot {
 
 fn call(snapshot: &Snapshot, account: &str, now_s: u64, number: u64) -> Option<InjectedFault> {
     let identity = Some(parse(&format!("spiffe://east.rialto/ns/books/sa/{account}")));
-    let caller = CallerInfo { identity, cluster: parse("east"), address: None };
+    let caller =
+        CallerInfo { identity, cluster: parse("east"), address: None, has_certificate: false };
     let now = Timestamp::from_unix_ms(1_000 * now_s);
     let service = parse("b/reviews");
     let backend = parse("b/reviews-v1");
@@ -70,7 +71,12 @@ fn datagrams_are_subject_to_injected_loss_and_no_other_fault() {
     let loss = json!({ "until": UNTIL, "percent": 30, "loss": true });
     let snapshot = snapshot("b/reviews", json!([reset, loss]));
     let service = parse("b/reviews");
-    let caller = CallerInfo { identity: None, cluster: parse("east"), address: None };
+    let caller = CallerInfo {
+        identity: None,
+        cluster: parse("east"),
+        address: None,
+        has_certificate: false,
+    };
     let lost = |now_ms| {
         let names = (&service, &service);
         let now = Timestamp::from_unix_ms(now_ms);

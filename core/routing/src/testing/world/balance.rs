@@ -135,8 +135,12 @@ impl World {
         let (service, count): (ServiceName, usize) = (parse(words.next()), parse(words.next()));
         let end = self.now + duration(words.next());
         words.assert_consumed();
-        let caller =
-            CallerInfo { identity: None, cluster: self.table.cluster.clone(), address: None };
+        let caller = CallerInfo {
+            identity: None,
+            cluster: self.table.cluster.clone(),
+            address: None,
+            has_certificate: false,
+        };
         let operation = Operation { service: &service, backend: &service, http: None };
         let call = Call { caller: &caller, operation, headers: None };
         let view = self.view();

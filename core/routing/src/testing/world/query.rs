@@ -178,6 +178,7 @@ impl World {
             identity: words.option("caller").filter(|id| *id != "none").map(parse),
             cluster: words.option("from").map_or_else(|| parse("east"), parse),
             address: None,
+            has_certificate: false,
         };
         words.assert_consumed();
         let operation = Operation { service: &service, backend: &backend, http };

@@ -244,7 +244,8 @@ impl Federation {
             let room = || Ok::<_, rate::RateLimited>(());
             let local = LocalTable { cluster: cluster(name), ..self.world.table.clone() };
             for (call, cluster) in (0..).zip(callers) {
-                let caller = CallerInfo { identity: None, cluster, address: None };
+                let caller =
+                    CallerInfo { identity: None, cluster, address: None, has_certificate: false };
                 let metered = Call { caller: &caller, operation, headers: None };
                 let now = now + STEP * call / calls;
                 let Member { snapshot, runtime, .. } = &*member;

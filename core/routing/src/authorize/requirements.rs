@@ -1,0 +1,88 @@
+//! What a policy can demand of every call to its service: a certificate, the header that names the
+//! caller, and the approval of an external authorizer.
+
+use rialto_types::finding::{Finding, FindingLevel, FindingOwner};
+use rialto_types::id::{ClusterName, Namespace, ServiceName, SpiffeId};
+use rialto_types::local::LocalTable;
+use rialto_types::resource::cluster::trust_domain;
+use rialto_types::resource::policy::ExternalAuthorizer;
+use rialto_types::snapshot::{AccessEntry, Snapshot};
+
+use super::{AuthzDecision, AuthzReason, CallerInfo, Operation, entry, matches_any_path};
+use crate::choose::port_protocol;
+use crate::limits;
+
+/// The service account as which gateways call authorizers.
+const ASKING_ACCOUNT: &str = "rialto-authorization";
+
+/// An authorizer, and the service whose policy names it.
+#[derive(Debug, Clone, Copy)]
+pub struct AuthorizerRef<'a> {
+    pub authorizer: &'a ExternalAuthorizer,
+    pub protected: &'a ServiceName,
+}
+
+pub(super) fn denial<'a>(
+    entry: &'a AccessEntry,
+    service: &'a ServiceName,
+    caller: &CallerInfo,
+    operation: &Operation<'_>,
+) -> Option<AuthzDecision<'a>> {
+    let required = &entry.requirements;
+    let (policy, reason) = if let Some(policy) = &required.certificate
+        && !caller.is_proven()
+    {
+        (policy, AuthzReason::NoCertificate)
+    } else if operation.http.is_none() {
+        (required.needs_http()?, AuthzReason::NotHttp)
+    } else {
+        let nested = required.authorizers.first().filter(|_| is_asking(caller))?;
+        (&nested.policy, AuthzReason::NestedAuthorizer)
+    };
+    Some(AuthzDecision { policy: Some(policy), ..AuthzDecision::new(service, false, reason) })
+}
+
+/// The authorizers that must approve a request.
+pub fn authorizers<'a>(
+    snapshot: &'a Snapshot,
+    operation: &Operation<'a>,
+) -> impl Iterator<Item = AuthorizerRef<'a>> + use<'a> {
+    let path = operation.http.map_or("", |http| http.path);
+    let entries = operation.services().filter_map(|service| entry(snapshot, service));
+    let all = entries.flat_map(|entry| {
+        let named = entry.requirements.authorizers.iter();
+        named.map(|it| AuthorizerRef { authorizer: &it.value, protected: &entry.service })
+    });
+    all.filter(move |it| {
+        let except = &it.authorizer.except_paths;
+        except.is_empty() || !matches_any_path(except, path)
+    })
+}
+
+/// The caller of the authorizers that a namespace's policies name. It is not the request's own
+/// caller, for whom only that caller's cluster may vouch.
+pub fn asking_identity(cluster: &ClusterName, namespace: &Namespace) -> SpiffeId {
+    SpiffeId::workload(&trust_domain(cluster), namespace, &ASKING_ACCOUNT.parse().expect("a name"))
+}
+
+fn is_asking(caller: &CallerInfo) -> bool {
+    let account = caller.identity.as_ref().and_then(|it| it.path().rsplit_once("/sa/"));
+    account.is_some_and(|(_, account)| account == ASKING_ACCOUNT)
+}
+
+/// The local services whose requests are denied, because their authorizer cannot be called here.
+pub fn missing_authorizers(snapshot: &Snapshot, local: &LocalTable) -> Vec<Finding> {
+    let entries = local.services.keys().filter_map(|service| entry(snapshot, service));
+    let findings = entries.filter_map(|entry| {
+        let mut named = entry.requirements.authorizers.iter().map(|it| &it.value);
+        let ExternalAuthorizer { service, port, .. } =
+            named.find(|it| port_protocol(snapshot, &it.service, it.port.get()).is_none())?;
+        let text = format!("this cluster does not import its authorizer {service} port {port}");
+        Some(
+            Finding::new(&format!("service {}", entry.service), FindingLevel::Failed, text)
+                .with_fix("export the authorizer, and create its namespace in this cluster")
+                .with_owner(FindingOwner::Service(entry.service.clone())),
+        )
+    });
+    findings.take(limits::AUTHORIZER_FINDINGS_MAX).collect()
+}
