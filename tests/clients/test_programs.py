@@ -3,7 +3,6 @@
 import base64
 import hashlib
 import json
-import os
 import re
 import tempfile
 import uuid
@@ -73,10 +72,7 @@ def test_java_http_client(testbed: Testbed, port: str) -> None:
 
 @pytest.mark.slow
 def test_browser(testbed: Testbed) -> None:
-    browser = [programs.installed("chromium", "chromium"), "--headless", "--disable-gpu"]
-    browser += ["--no-first-run", "--disable-background-networking", "--disable-component-update"]
-    browser += ["--disable-sync", "--disable-quic", "--no-proxy-server", "--enable-logging=stderr"]
-    browser += ["--no-sandbox"] if os.geteuid() == 0 else []
+    browser = programs.chromium()
     pages = testbed.web("1", "http")
     websockets = testbed.echo("websocket", "http")
     websocket_of = {address: websockets[path] for path, address in pages.items()}

@@ -42,3 +42,11 @@ def grpc(library: str) -> list[str]:
     if library == "grpc-go":
         return [built("go", "Go")]
     return python("grpc_peer.py") if library == "grpcio" else java("GrpcPeer")
+
+
+def chromium() -> list[str]:
+    browser = [installed("chromium", "chromium"), "--headless", "--disable-gpu"]
+    browser += ["--no-first-run", "--disable-background-networking", "--disable-component-update"]
+    browser += ["--disable-sync", "--disable-quic", "--no-proxy-server", "--enable-logging=stderr"]
+    browser += ["--no-sandbox"] if os.geteuid() == 0 else []
+    return browser
