@@ -155,7 +155,7 @@ CASES = {
     "denied": Case(401, [], DENIAL),
     "denied-head": Case(401, ["-I"], DENIAL),
     "denied-http2-body": Case(401, [H2, "-d", "abc"], DENIAL),
-    "denied-grpc-call": Case(401, GRPC_CALL, DENIAL),
+    "denied-grpc-call": Case(200, GRPC_CALL, DENIAL),
     "redirect": Case(302, [], Response(302, [("location", "https://id.test/?a=%2F"), *COOKIES])),
     "large-denial": Case(403, [], Response(403, [("content-type", "text/html")], "é" * 20000)),
     "untyped-denial": Case(403, [], Response(403, [], "no")),
@@ -221,7 +221,7 @@ DIFFERENCES: dict[str, Json] = {
     "http-repeated-header": {"authorizer.headers.x-team": (["a,b"], ["a", "b"])},
     "append": {"server.headers.x-a": (["1,2"], ["1", "2"])},
     "two-groups": {"server.headers.x-group": (["b"], ["a", "b"])},
-    "grpc-binary-body": {"authorizer.body": ("a!", None), "authorizer.raw_body": (None, b"a\xff")},
+    "grpc-binary-body": {"authorizer.body": ("a!", "a\ufffd"), "authorizer.raw_body": (None, b"a\xff")},
     "http-denied-head": {
         "client.headers.content-type": (None, ["text/plain"]),
         "client.headers.content-length": (None, ["0"]),
@@ -236,10 +236,6 @@ DIFFERENCES: dict[str, Json] = {
         "server.headers.expect": (None, ["100-continue"]),
         "authorizer.headers.expect": (None, "100-continue"),
     },
-    "denied-grpc-call": {"client.status": (200, 401)},
-    "untyped-denial": {"client.headers.content-type": (["text/plain"], None)},
-    "grpc-chunked-body": {"authorizer.size": (3, -1)},
-    "set-and-remove": {"server.headers.x-a": (None, ["1"])},
     "ADD_IF_ABSENT": {"client.headers.x-origin": (["web"], ["new"])},
     "OVERWRITE_IF_EXISTS": {"client.headers.x-absent": (None, ["new"])},
 }

@@ -59,6 +59,11 @@ test('`rialto login` needs no device flow, and its lack is no warning', async (c
   assert.doesNotMatch(stdout, /single sign-on/);
 });
 
+test('cookies are secure if the reverse proxy has TLS', async () => {
+  const response = await api('session/oidc', { 'x-forwarded-proto': 'https' }, 'POST');
+  assert.match(response.headers.get('set-cookie'), /; Secure/);
+});
+
 test('a link neither confirms without its code nor fetches the session', async () => {
   const post = (path, body) => api(`session/${path}`, {}, 'POST', body);
   const { web } = await (await post('login')).json();

@@ -343,7 +343,7 @@ impl ResourceSpec for AccessPolicySpec {
             return invalid("spec.authorizer", "is not asked in audit mode; remove it or `mode`");
         }
         self.authorizer.iter().try_for_each(|it| it.check("spec.authorizer"))?;
-        self.jwt.as_ref().map_or(Ok(()), |jwt| jwt.check("spec.jwt"))
+        self.provider().map_or(Ok(()), |jwt| jwt.check("spec.jwt"))
     }
 
     fn format(&self) -> Format {
@@ -355,7 +355,7 @@ impl ResourceSpec for AccessPolicySpec {
             return Format::NINTH;
         }
         let of_mode = if self.mode.is_enforced() { Format::FIRST } else { Format::EIGHTH };
-        self.jwt.as_deref().map_or(of_mode, JwtProvider::format)
+        self.provider().as_deref().map_or(of_mode, JwtProvider::format)
     }
 
     fn references(&self, found: &mut References<'_>) {
@@ -365,6 +365,17 @@ impl ResourceSpec for AccessPolicySpec {
 }
 
 impl AccessPolicySpec {
+    /// `jwt` as gateways apply it. Without `audiences`, a `client_id` in every rule takes their
+    /// place, as in Amazon Cognito's access tokens.
+    pub fn provider(&self) -> Option<Box<JwtProvider>> {
+        let mut provider = self.jwt.clone()?;
+        let names_client = |rule: &AccessRule| rule.claims.iter().any(|it| it.name == "client_id");
+        provider.allow_missing_audience |= provider.audiences.is_empty()
+            && !self.rules.is_empty()
+            && self.rules.iter().all(names_client);
+        Some(provider)
+    }
+
     /// Every `from` entry, with its field path.
     pub fn sources(&self) -> Vec<(String, &AccessSource)> {
         sources("spec.rules", &self.rules, |rule| &rule.from).collect()

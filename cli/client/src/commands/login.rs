@@ -73,10 +73,20 @@ async fn sign_in(client: &RestClient) -> Result<BearerSession, CliError> {
         let lifetime = Duration::from_secs(way?.expires_in_seconds);
         timeout(lifetime, wait_for_session(client, way?)).await.ok()
     };
+    // A provider may forbid the device flow only at its last step.
+    let by_device = async {
+        match wait(second.as_ref()).await? {
+            Err(error) if error.text.contains("`unauthorized_client`") => {
+                print::warnings(["the provider forbids the device flow; use the first link"]);
+                None
+            }
+            result => Some(result),
+        }
+    };
     let expired = CliError::new(Exit::TimedOut, "the sign-in was not confirmed in time");
     tokio::select! {
         Some(result) = wait(Some(&first)) => result,
-        Some(result) = wait(second.as_ref()) => result,
+        Some(result) = by_device => result,
         else => Err(expired.with_hint("run `rialto login` again")),
     }
 }

@@ -225,7 +225,7 @@ fn compile_policy(key: &Key, spec: &AccessPolicySpec, state: &State) -> Compiled
         claims: rule.claims.clone(),
     };
     let rules = spec.rules.iter().map(rule).collect();
-    CompiledPolicy { name: key.name.clone(), action: spec.action, rules, jwt: spec.jwt.clone() }
+    CompiledPolicy { name: key.name.clone(), action: spec.action, rules, jwt: spec.provider() }
 }
 
 /// An unknown workspace has no namespaces, so a source that names only those matches no caller.

@@ -32,12 +32,15 @@ export function Requirements() {
         <>
           <div className="fields">
             <TextField path={[...AUTHORIZER, 'service']} label="Authorizer" help="NAMESPACE/NAME" />
-            <TextField path={[...AUTHORIZER, 'port']} label="Port" />
+            <TextField path={[...AUTHORIZER, 'port']} label="Port" isNumber />
             <SelectField path={[...AUTHORIZER, 'protocol']} label="Protocol" />
             <TextField path={[...AUTHORIZER, 'path']} label="Path prefix" />
           </div>
           <WordsField path={[...AUTHORIZER, 'allowedHeaders']} label="Headers that it gets" />
-          <WordsField path={[...AUTHORIZER, 'allowedResponseHeaders']} label="Headers that it sets" />
+          <WordsField
+            path={[...AUTHORIZER, 'allowedResponseHeaders']}
+            label="Headers that it sets"
+          />
           <WordsField path={[...AUTHORIZER, 'exceptPaths']} label="Paths without approval" />
         </>
       )}

@@ -169,9 +169,16 @@ fn guardrail_columns() -> Vec<Column> {
     vec![
         column("SCOPE", |item, _| text(&item.spec["scope"])),
         column("ENFORCES", |item, _| {
-            let parts =
-                ["denyByDefault", "requireCallers", "isolation", "gateways", "breaker", "limits"]
-                    .into_iter();
+            let parts = [
+                "denyByDefault",
+                "requireCallers",
+                "requireCertificate",
+                "isolation",
+                "gateways",
+                "breaker",
+                "limits",
+            ]
+            .into_iter();
             parts.filter(|part| !item.spec[*part].is_null()).collect::<Vec<_>>().join(",")
         }),
         wide_column("DESCRIPTION", |item, _| text(&item.spec["description"])),
