@@ -230,7 +230,7 @@ impl Aggregator {
             exported: service.exported,
             client_affinity_s: service.client_affinity_s,
             export: service.export.clone(),
-            options: service.options,
+            options: service.options.clone(),
             headless: service.headless.then(|| self.headless_endpoints(&endpoints)),
         };
         let refused = check_reported_service(&self.table.cluster, name, &reported).err();

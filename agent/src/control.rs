@@ -20,6 +20,7 @@ use rialto_types::local::LocalTable;
 use rialto_types::map::Map;
 use rialto_types::object::Key;
 use rialto_types::resource::cluster::trust_domain;
+use rialto_types::resource::direct_access::DirectAccessResults;
 use rialto_types::resource::statement::{ClusterStatements, StatementStatus};
 use rialto_wire::admin::{self, Admin, StartupAdmin};
 use rialto_wire::control_plane::ControlPlaneNodes;
@@ -162,6 +163,7 @@ impl RunningAgent {
             cluster: cluster_findings.subscribe(),
             edges: edges.findings,
             components: component_findings.subscribe(),
+            direct_access: edges.direct_access,
         };
         start_link(&mut tasks, config, &joined, &outputs, findings, &control);
         let inputs = (control.link.subscribe(), listeners.registration.take());
@@ -194,6 +196,7 @@ impl RunningAgent {
             connected_edges: edges.connected,
             events: gateway_sender,
             findings: component_findings,
+            probes: in_cluster.map(|kube| kube.probes.clone()).unwrap_or_default(),
             streams: TaskTracker::new(),
             metrics: metrics.clone(),
         };
@@ -241,6 +244,7 @@ impl RunningAgent {
 }
 
 struct EdgeChannels {
+    direct_access: watch::Receiver<DirectAccessResults>,
     tls: watch::Receiver<TlsUpdate>,
     tables: watch::Receiver<Option<EdgeTables>>,
     connected: watch::Sender<ConnectedEdges>,
@@ -248,6 +252,7 @@ struct EdgeChannels {
 }
 
 /// Compiles the Gateways of the Kubernetes cluster or of a directory, if the agent has either.
+/// Also starts the controllers that depend on their tables.
 fn start_edges(
     tasks: &mut JoinSet<&'static str>,
     config: &Config,
@@ -277,7 +282,11 @@ fn start_edges(
         (None, Some(path)) => spawn(tasks, name, edge::files::backend_tls::run(path, updates)),
         (None, None) => drop(updates.send_replace(TlsUpdate::without_policies())),
     }
-    EdgeChannels { tls, tables, connected, findings }
+    let (results, direct_access) = watch::channel(DirectAccessResults::new());
+    if let Some(kube) = joined.in_cluster {
+        kube.start_network_policies(tasks, outputs.report.subscribe(), tables.clone(), results);
+    }
+    EdgeChannels { direct_access, tls, tables, connected, findings }
 }
 
 fn start_external(

@@ -30,6 +30,7 @@ use rialto_wire::grpc::{
 };
 use rialto_wire::heartbeat::{HeartbeatTick, HeartbeatTimer};
 use rialto_wire::identity;
+use rialto_wire::probe::GatewayProbes;
 use rialto_wire::transport::{PeerIdentity, PeerUser};
 use tokio::sync::{mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;
@@ -83,6 +84,7 @@ pub struct Feed {
     pub connected_edges: watch::Sender<ConnectedEdges>,
     pub events: mpsc::Sender<FeedEvent>,
     pub findings: watch::Sender<ComponentFindings>,
+    pub probes: GatewayProbes,
     /// Owns the tasks of open streams.
     pub streams: TaskTracker,
     pub metrics: Arc<Metrics>,
@@ -331,6 +333,7 @@ impl TableSubscriber {
         let mut table = self.feed.table.clone();
         table.mark_changed();
         let mut beat = HeartbeatTimer::default();
+        let mut rounds = self.feed.probes.rounds();
         loop {
             let reply = tokio::select! {
                 message = self.incoming.message() => {
@@ -353,6 +356,9 @@ impl TableSubscriber {
                 // After the local table, so that the first routes have their endpoints.
                 message = self.edge.next(self.sent.format.unwrap_or_default()),
                     if self.sent.table.is_some() => Some(message),
+                Ok(()) = rounds.changed(), if self.runs_probes() => {
+                    Some(ToPart::Probe(rounds.borrow_and_update().clone()))
+                }
                 due = beat.next() => match due {
                     HeartbeatTick::TimedOut => return "heartbeat timeout",
                     HeartbeatTick::Send => Some(ToPart::Heartbeat(self.heartbeat())),
@@ -364,6 +370,10 @@ impl TableSubscriber {
                 return "it is gone";
             }
         }
+    }
+
+    fn runs_probes(&self) -> bool {
+        self.role == Role::Gateway && self.sent.format >= Some(Format::NINTH)
     }
 
     fn heartbeat(&self) -> Heartbeat {
@@ -381,7 +391,13 @@ impl TableSubscriber {
                 self.handle_findings(&bytes);
                 return Ok(());
             }
-            Some(FromPart::Ack(_) | FromPart::Heartbeat(_)) | None => return Ok(()),
+            Some(FromPart::Reached(response)) if self.runs_probes() => {
+                self.feed.probes.handle_response(&response);
+                return Ok(());
+            }
+            Some(FromPart::Ack(_) | FromPart::Heartbeat(_) | FromPart::Reached(_)) | None => {
+                return Ok(());
+            }
         };
         self.sent.accepts_deltas = hello.takes_changes;
         self.sent.format = Some(hello.format.into());

@@ -11,6 +11,7 @@
 //! - [`mcs`]: ServiceImports, their EndpointSlices, and ServiceExport conditions
 //! - [`statements`]: reads routes and policies, and writes their status
 //! - `edge`: compiles Gateways, and runs a Deployment for each
+//! - `network_policy`: closes the pods of exports that deny direct calls, and probes them
 //! - [`lease`]: leader election among agents
 //! - `owner`: owner references, for cleanup with the release
 //! - [`review`]: authenticates service account tokens
@@ -27,6 +28,7 @@ pub mod identity;
 pub mod import;
 pub mod lease;
 pub mod mcs;
+pub(crate) mod network_policy;
 pub mod object;
 mod owner;
 pub(crate) mod reflector;

@@ -276,6 +276,12 @@ pub(crate) const FAILING_SERVICES_SHOWN_MAX: usize = 16;
 pub(crate) const FINDING_ITEMS_MAX: usize = 8;
 /// The connect timeout for probing another cluster's pod. Allows for a slow first packet.
 pub(crate) const POD_PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The pause between rounds of NetworkPolicies and probes; a round costs two lists per service.
+pub(crate) const NETWORK_POLICY_INTERVAL: Duration = Duration::from_secs(15);
+/// The same while no export denies direct calls, when a round only looks for leftovers.
+pub(crate) const NETWORK_POLICY_IDLE_INTERVAL: Duration = Duration::from_secs(600);
+/// Objects in one list of a round, which are all in memory.
+pub(crate) const NETWORK_POLICY_OBJECTS_MAX: usize = 50_000;
 /// Characters of a condition's message; Kubernetes' own limit.
 pub(crate) const KUBERNETES_MESSAGE_CHARS_MAX: usize = 32_768;
 /// Endpoints per EndpointSlice, as in Kubernetes' own controller.

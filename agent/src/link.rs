@@ -21,6 +21,7 @@ use rialto_types::format::Format;
 use rialto_types::map::Map;
 use rialto_types::object::Key;
 use rialto_types::report::HealthSummary;
+use rialto_types::resource::direct_access::DirectAccessResults;
 use rialto_types::resource::statement::{ClusterStatements, StatementStatus};
 use rialto_wire::control_plane::ControlPlaneNodes;
 use rialto_wire::enroll::IdentityDir;
@@ -76,6 +77,7 @@ pub struct FindingSources {
     pub edges: watch::Receiver<Vec<Finding>>,
     /// About the machines of gateways and DNS proxies.
     pub components: watch::Receiver<ComponentFindings>,
+    pub direct_access: watch::Receiver<DirectAccessResults>,
 }
 
 impl FindingSources {
@@ -85,6 +87,7 @@ impl FindingSources {
             Ok(()) = self.cluster.changed() => {}
             Ok(()) = self.edges.changed() => {}
             Ok(()) = self.components.changed() => {}
+            Ok(()) = self.direct_access.changed() => {}
             else => std::future::pending().await,
         }
     }
@@ -341,7 +344,9 @@ impl Link {
             Finding::new("report", FindingLevel::Failed, text).with_fix(fix)
         }));
         let version = env!("CARGO_PKG_VERSION").to_owned();
-        let diagnostics = DiagnosticsReport { version, at, pod: sources.pod.clone(), findings };
+        let direct_access = sources.findings.direct_access.borrow_and_update().clone();
+        let diagnostics =
+            DiagnosticsReport { version, at, pod: sources.pod.clone(), findings, direct_access };
         let bytes = serde_json::to_vec(&diagnostics).expect("findings are JSON");
         send(sender, ToBridge::Examination(bytes.into())).await
     }

@@ -13,12 +13,14 @@ use rialto_types::local::LocalTable;
 use rialto_types::map::Map;
 use rialto_types::object::Key;
 use rialto_types::report::VirtualIps;
+use rialto_types::resource::direct_access::DirectAccessResults;
 use rialto_types::resource::statement::{ClusterStatements, StatementStatus};
 use rialto_types::snapshot::Snapshot;
 use rialto_types::usage::EndpointUsage;
 use rialto_wire::control_plane::ControlPlaneNodes;
 use rialto_wire::enroll::{Enrolled, IdentityDir};
 use rialto_wire::identity::Identity;
+use rialto_wire::probe::GatewayProbes;
 use rialto_wire::subscribe;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -36,6 +38,7 @@ use crate::kubernetes::identity::IdentitySecret;
 use crate::kubernetes::import::{ServiceController, SnapshotForwarder};
 use crate::kubernetes::lease::Election;
 use crate::kubernetes::mcs::{self, Exports};
+use crate::kubernetes::network_policy::NetworkPolicyController;
 use crate::kubernetes::review::TokenReviewer;
 use crate::kubernetes::statements::gateway_routes::{GatewayRouteStatuses, GatewayRoutes};
 use crate::kubernetes::statements::{StatementReader, StatusWriter};
@@ -56,6 +59,7 @@ pub(super) struct InCluster {
     /// The cluster's ServiceExports, as the provider sees them.
     pub(super) exports: watch::Sender<Arc<Exports>>,
     pub(super) aliased: AliasedServices,
+    pub(super) probes: GatewayProbes,
     cluster_local_findings: watch::Sender<Vec<Finding>>,
     hostname_findings: watch::Sender<Vec<Finding>>,
     import_status: watch::Sender<mcs::ImportHealth>,
@@ -77,6 +81,7 @@ impl InCluster {
             lease_renewed: watch::Sender::new(Instant::now()),
             exports: watch::Sender::default(),
             aliased: AliasedServices::default(),
+            probes: GatewayProbes::default(),
             cluster_local_findings: watch::Sender::default(),
             hostname_findings: watch::Sender::default(),
             import_status: watch::Sender::default(),
@@ -216,6 +221,41 @@ impl InCluster {
             bundles: self.bundles.clone(),
             updates,
         }
+    }
+
+    pub(super) fn start_network_policies(
+        &self,
+        tasks: &mut JoinSet<&'static str>,
+        mut report: watch::Receiver<Option<VersionedReport>>,
+        tables: watch::Receiver<Option<EdgeTables>>,
+        results: watch::Sender<DirectAccessResults>,
+    ) {
+        if self.config.mode == AgentMode::Observe {
+            return;
+        }
+        let controller = NetworkPolicyController {
+            api: self.api.clone(),
+            namespace: self.config.namespace.clone(),
+            pod: self.holder.clone(),
+            gateway_labels: self.config.gateway_selector.clone(),
+            owner: self.config.cluster_role.clone(),
+            snapshot: self.snapshot.subscribe(),
+            exports: self.exports.subscribe(),
+            edges: if self.config.edge.is_some() {
+                tables
+            } else {
+                watch::channel(Some(Arc::default())).1
+            },
+            probes: self.probes.clone(),
+            results,
+        };
+        tasks.spawn(async move {
+            // Until the first report, the exports are not listed, and would seem to be deleted.
+            if report.wait_for(Option::is_some).await.is_ok() {
+                controller.run().await;
+            }
+            "the controller of NetworkPolicies"
+        });
     }
 
     /// Starts the controller of edge gateways, if they are enabled.

@@ -15,6 +15,7 @@ fn feed() -> (Feed, mpsc::Receiver<FeedEvent>) {
     let (events, received) = mpsc::channel(8);
     let cluster: ClusterName = "east".parse().expect("a cluster name");
     let feed = Feed {
+        probes: Default::default(),
         domain: trust_domain(&cluster),
         cluster,
         allowed_uid: USER,

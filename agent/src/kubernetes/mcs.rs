@@ -20,6 +20,8 @@ use crate::refused_exports::RefusedExports;
 use rialto_types::error::Chain;
 use rialto_types::id::{ClusterName, ServiceName};
 use rialto_types::report::VirtualIps;
+use rialto_types::resource::direct_access::DirectAccessDenial;
+use rialto_types::resource::validate::FieldError;
 use rialto_types::snapshot::Snapshot;
 use rialto_wire::subscribe::Backoff;
 use tokio::sync::watch;
@@ -48,16 +50,16 @@ pub struct ExportState {
     pub validity: ExportValidity,
     pub generation: i64,
     pub conditions: Vec<Condition>,
+    pub deny_direct: Option<DirectAccessDenial>,
 }
 
 /// Whether the Service of an export's name can be exported.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ExportValidity {
     Valid,
     NoService,
     InvalidServiceType,
-    /// This annotation of the export is not a boolean.
-    InvalidAnnotation(&'static str),
+    InvalidAnnotation(FieldError),
 }
 
 /// The import controller's state, for diagnostics.

@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use rialto_types::id::Timestamp;
+use rialto_types::resource::direct_access::DirectAccessDenial;
 use rialto_types::resource::import::IpFamily;
 use rialto_types::resource::stateful::ExportOptions;
+use rialto_types::resource::validate::FieldError;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::{Value, json};
@@ -137,18 +139,28 @@ pub struct ExportAnnotations {
     endpoint_ips: Option<Box<str>>,
     #[serde(rename = "rialto.dev/disable-failover")]
     disable_failover: Option<Box<str>>,
+    #[serde(rename = "rialto.dev/direct-access")]
+    direct_access: Option<Box<str>>,
+    #[serde(rename = "rialto.dev/direct-access-exceptions")]
+    exceptions: Option<Box<str>>,
 }
 
 impl ExportAnnotations {
-    /// The options, or the name of an annotation that is neither `true` nor `false`.
-    pub fn options(&self) -> Result<ExportOptions, &'static str> {
+    /// The options, or the annotation that is invalid.
+    pub fn options(&self) -> Result<ExportOptions, FieldError> {
+        let reason = "set it to \"true\" or \"false\"";
+        let invalid = |name: &str| FieldError { field: name.into(), reason: reason.into() };
         let flag = |value: &Option<Box<str>>, name| match value {
-            Some(text) => text.trim().to_ascii_lowercase().parse().map_err(|_| name),
+            Some(text) => text.trim().to_ascii_lowercase().parse().map_err(|_| invalid(name)),
             None => Ok(false),
         };
         Ok(ExportOptions {
             endpoint_ips: flag(&self.endpoint_ips, "rialto.dev/endpoint-ips")?,
             disable_failover: flag(&self.disable_failover, "rialto.dev/disable-failover")?,
+            deny_direct: DirectAccessDenial::from_annotations(
+                self.direct_access.as_deref(),
+                self.exceptions.as_deref(),
+            )?,
         })
     }
 }

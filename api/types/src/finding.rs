@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::id::{Namespace, ServiceName, Timestamp};
 use crate::limits;
+use crate::resource::direct_access::DirectAccessResults;
 use crate::resource::service::ServiceOrigin;
 
 /// The result of one diagnostic check.
@@ -85,6 +86,9 @@ pub struct DiagnosticsReport {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod: Option<String>,
     pub findings: Vec<Finding>,
+    /// By service whose export denies direct calls.
+    #[serde(default, skip_serializing_if = "DirectAccessResults::is_empty")]
+    pub direct_access: DirectAccessResults,
 }
 
 /// An agent's latest diagnostics.
@@ -102,6 +106,9 @@ pub struct AgentDiagnostics {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod: Option<String>,
     pub findings: Vec<Finding>,
+    /// By service whose export denies direct calls.
+    #[serde(default, skip_serializing_if = "DirectAccessResults::is_empty")]
+    pub direct_access: DirectAccessResults,
 }
 
 impl AgentDiagnostics {

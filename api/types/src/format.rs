@@ -40,7 +40,7 @@ impl Format {
     /// and the origins of services.
     pub const EIGHTH: Self = Self(8);
     /// Policies and Guardrails for services that are not exported; outside clients as a class of
-    /// callers; budgets of workspaces.
+    /// callers; budgets of workspaces; exports that deny direct calls.
     pub const NINTH: Self = Self(9);
     /// What this release reads and writes.
     pub const CURRENT: Self = Self::NINTH;

@@ -248,6 +248,15 @@ pub const LOCAL_TABLE_BYTES_MAX: usize = 32 * 1024 * 1024;
 
 /// Characters of each text of a finding: a few lines on a terminal.
 pub const FINDING_TEXT_CHARS_MAX: usize = 1_000;
+
+/// Exceptions of one export, and labels or ports of one exception; they are sent with its import.
+pub const DIRECT_ACCESS_ITEMS_MAX: usize = 16;
+/// Addresses in one round of probes. With the concurrency below, a round takes at most 16 s.
+pub const PROBE_ADDRESSES_MAX: usize = 2_048;
+/// Sockets that a round of probes has open at a time.
+pub const PROBE_CONCURRENCY: usize = 256;
+/// How long a probe waits for a connection; long enough for one lost SYN.
+pub const PROBE_CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// The client IP affinity timeout if a Service sets none (Kubernetes: 3 hours).
 pub const KUBERNETES_AFFINITY_S_DEFAULT: u32 = 10_800;
 

@@ -57,10 +57,9 @@ fn required_format<'a>(
     services: impl Iterator<Item = &'a ReportedService>,
     virtual_ips: Option<&VirtualIps>,
 ) -> Format {
-    if virtual_ips.is_some_and(|all| all.keys().any(|key| key.endpoint.is_some())) {
-        return Format::EIGHTH;
-    }
-    let services = services.map(ReportedService::format);
+    let has_endpoints = virtual_ips.is_some_and(|all| all.keys().any(|key| key.endpoint.is_some()));
+    let services =
+        services.map(ReportedService::format).chain(has_endpoints.then_some(Format::EIGHTH));
     gateways.iter().map(GatewayAddress::format).chain(services).max().unwrap_or_default()
 }
 
@@ -94,7 +93,7 @@ impl ReportedService {
     /// The oldest format that can represent this service.
     pub fn format(&self) -> Format {
         if self.origin.is_some() {
-            return Format::EIGHTH;
+            return Format::EIGHTH.max(self.options.format());
         }
         service::format_of(&self.ports).max(self.options.format())
     }
@@ -164,6 +163,7 @@ impl ReportChange {
             service.origin.take_if(|_| reader < Format::EIGHTH);
             let ports = std::mem::take(&mut service.ports).into_iter();
             service.ports = ports.filter_map(|port| port.for_reader(reader)).collect();
+            service.options.deny_direct.take_if(|_| reader < Format::NINTH);
             if service.options.format() > reader {
                 service.options = ExportOptions::default();
             }

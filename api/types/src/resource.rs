@@ -1,6 +1,7 @@
 //! The spec and status of each resource kind, and what all specs share.
 
 pub mod cluster;
+pub mod direct_access;
 pub mod import;
 pub mod naming;
 pub mod owner;

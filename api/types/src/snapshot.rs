@@ -20,6 +20,7 @@ use crate::id::{
 use crate::local::LocalEndpoint;
 use crate::map::Map;
 use crate::resource::cluster::{GatewayAddress, ImportSettings};
+use crate::resource::direct_access::DirectAccessDenial;
 use crate::resource::import::{Conflict, ImportPort, ImportProperties, PortProtocol};
 use crate::resource::naming::HostEntry;
 use crate::resource::policy::{
@@ -163,6 +164,8 @@ pub struct ImportEntry {
     /// That of the oldest export that has one, if it affects publishing into registries.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<Box<ServiceOrigin>>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub deny_direct: BTreeMap<ClusterName, DirectAccessDenial>,
 }
 
 /// A UDP port of a service.
@@ -357,6 +360,7 @@ impl SnapshotEntry {
             SnapshotEntry::Access(entry) => entry.format(),
             SnapshotEntry::Owners(entry) => entry.format(),
             SnapshotEntry::AccessAudit(_) | SnapshotEntry::Host(_) => Format::EIGHTH,
+            SnapshotEntry::Import(entry) if !entry.deny_direct.is_empty() => Format::NINTH,
             SnapshotEntry::Import(entry) if entry.origin.is_some() => Format::EIGHTH,
             SnapshotEntry::Names(entry) => entry.format(),
             SnapshotEntry::Import(_) => Format::FIRST,
@@ -393,7 +397,9 @@ impl SnapshotEntry {
             }
             SnapshotEntry::Owners(entry) => entry.for_reader(reader).map(SnapshotEntry::Owners),
             SnapshotEntry::Import(entry) => {
-                Some(SnapshotEntry::Import(ImportEntry { origin: None, ..entry.clone() }))
+                let origin = entry.origin.clone().filter(|_| reader >= Format::EIGHTH);
+                let deny_direct = BTreeMap::new();
+                Some(SnapshotEntry::Import(ImportEntry { origin, deny_direct, ..entry.clone() }))
             }
             SnapshotEntry::Names(entry) => Some(SnapshotEntry::Names(entry.for_reader(reader))),
             SnapshotEntry::AccessAudit(_) | SnapshotEntry::Host(_) => self.substitute(),

@@ -27,6 +27,7 @@ pub mod limits;
 pub mod listener;
 pub mod log_file;
 pub mod otlp;
+pub mod probe;
 pub mod proxy;
 pub mod reload;
 pub mod subscribe;

@@ -13,6 +13,7 @@ use rialto_insight::causes::group_checks;
 use rialto_insight::check::{
     CaStatus, CheckInput, InternalStatus, StoredObjects, check_upgrade_effects,
 };
+use rialto_insight::direct_access;
 use rialto_insight::origins::add_origins;
 use rialto_insight::visibility::Visibility;
 use rialto_rest::secret::TokenSecret;
@@ -23,7 +24,7 @@ use rialto_types::api::{Convergence, ExplainRequest, Explanation, FederationStat
 use rialto_types::edge::{EdgeExplainRequest, EdgeExplanation};
 use rialto_types::error::{Code, Problem};
 use rialto_types::finding::{Finding, FindingLevel};
-use rialto_types::id::{ClusterName, InstanceId, Revision};
+use rialto_types::id::{ClusterName, InstanceId, Revision, ServiceName};
 use rialto_types::object::{Kind, Permission, RoleKind};
 use rialto_types::rbac::{Location, UserInfo, Verb};
 use rialto_types::resource::cluster::ContactState;
@@ -90,7 +91,7 @@ impl StatusApi for DiagnosticsService {
                 let (_, gathered) = self.gather_liveness(user).await;
                 add_origins(&mut explanation, &origins, &gathered.merged.agents);
             }
-            return Ok(explanation);
+            return Ok(self.with_direct_access(user, &request.service, explanation).await);
         }
         if let Some(gateway) = &request.gateway {
             let text = format!("gateway `{gateway}` of {} does not respond", request.from_cluster);
@@ -99,7 +100,8 @@ impl StatusApi for DiagnosticsService {
         let (entries, _) = compile(&state, &request.from_cluster);
         let snapshot = Snapshot::from_entries(state.revision(), entries);
         let now = (Instant::now(), now());
-        Ok(explain(&snapshot, None, &request, now, rand::random()))
+        let explanation = explain(&snapshot, None, &request, now, rand::random());
+        Ok(self.with_direct_access(user, &request.service, explanation).await)
     }
 
     async fn explain_edge(
@@ -208,6 +210,25 @@ impl DiagnosticsService {
         let visibility = self.node.visibility(user);
         let merged = visibility.liveness(gathered.merged);
         (visibility, LivenessReports { merged, ..gathered })
+    }
+
+    async fn with_direct_access(
+        &self,
+        user: &UserInfo,
+        service: &ServiceName,
+        mut explanation: Explanation,
+    ) -> Explanation {
+        let is_denied = !self.node.store.read().definition(service).deny_direct.is_empty();
+        if is_denied {
+            let (visibility, gathered) = self.gather_liveness(user).await;
+            direct_access::add_steps(
+                &visibility.state(),
+                &gathered.merged.agents,
+                service,
+                &mut explanation,
+            );
+        }
+        explanation
     }
 
     fn check_token_file(&self) -> Option<Finding> {

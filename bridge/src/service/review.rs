@@ -57,7 +57,11 @@ impl ReviewApi for ReviewService {
     async fn who_can_call(&self, user: UserInfo, service: ServiceName) -> ApiResult<WhoCanCall> {
         self.node.read_barrier().await?;
         let window = self.traffic.fetch_window(&self.node.store).await;
-        self.answer(user, move |reviewer| reviewer.who_can_call(&service, Some(&window))).await
+        let liveness = self.node.gather_liveness().await.merged;
+        self.answer(user, move |it| {
+            it.with_liveness(liveness).who_can_call(&service, Some(&window))
+        })
+        .await
     }
 
     async fn access_matrix(
@@ -66,6 +70,7 @@ impl ReviewApi for ReviewService {
         query: AccessMatrixQuery,
     ) -> ApiResult<AccessMatrix> {
         self.node.read_barrier().await?;
-        Ok(self.answer(user, move |reviewer| reviewer.access_matrix(&query)).await)
+        let liveness = self.node.gather_liveness().await.merged;
+        Ok(self.answer(user, move |it| it.with_liveness(liveness).access_matrix(&query)).await)
     }
 }

@@ -32,6 +32,7 @@ mod sources;
 mod traffic;
 pub mod weights;
 
+pub use access::has_allow_policy;
 pub use sources::{Compilation, CompiledService, EntrySource, ServiceAddresses};
 
 /// Returns the snapshot entries for a cluster's gateways and DNS proxies, ordered by kind, and all

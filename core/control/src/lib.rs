@@ -10,6 +10,7 @@
 //!  gateways' reports ---> traffic ---> rollout (wait, advance, roll back)
 //!  state, user ---> rbac (what they may read and change)
 //!  agent's statements, state, liveness ---> statement_sync (what to propose, statuses to send)
+//!  exports, Kubernetes objects, probes ---> network_policy (what agents write, what is closed)
 //!  stored format, formats of the nodes ---> upgrade (which commands may be proposed)
 //! ```
 //!
@@ -22,6 +23,7 @@ pub mod join;
 pub mod limits;
 pub mod liveness;
 pub mod members;
+pub mod network_policy;
 pub mod rbac;
 pub mod rollout;
 pub mod rotation;

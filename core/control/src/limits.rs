@@ -155,6 +155,12 @@ pub(crate) const UNREACHABLE_RETENTION: Duration = Duration::from_secs(600);
 
 /// Findings that an agent reports for its cluster: about a dozen, plus headroom.
 pub(crate) const FINDINGS_MAX: usize = 64;
+/// How old a probe may be when its agent reports it: two of the longest rounds, and their pause.
+pub(crate) const DIRECT_ACCESS_RESULT_AGE_MAX: Duration = Duration::from_secs(90);
+/// How long such a report counts. An agent repeats it after every lease.
+pub(crate) const DIRECT_ACCESS_REPORT_AGE_MAX: Duration = Duration::from_secs(30);
+/// Addresses of one service that are probed, on different nodes if possible.
+pub(crate) const DIRECT_ACCESS_PROBES_MAX: usize = 4;
 
 // traffic metrics
 

@@ -23,10 +23,12 @@ use crate::limits;
 use crate::saturate::millis;
 use crate::state::trust::Member;
 
+mod direct_access;
 pub mod merge;
 mod report;
 mod tracker;
 
+pub use direct_access::add_direct_access;
 pub use merge::merge;
 pub use report::{
     AgentReport, GatewayCount, GracefulExit, HeartbeatStatus, LivenessReport, MemberReport,

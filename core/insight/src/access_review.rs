@@ -21,6 +21,7 @@ mod samples;
 
 use std::collections::BTreeSet;
 
+use rialto_control::liveness::LivenessReport;
 use rialto_control::rbac::Permissions;
 use rialto_control::state::{Reference, State};
 use rialto_types::id::Namespace;
@@ -36,11 +37,23 @@ pub struct Reviewer<'a> {
     state: &'a State,
     user: &'a UserInfo,
     permissions: Permissions,
+    liveness: LivenessReport,
 }
 
 impl<'a> Reviewer<'a> {
     pub fn new(state: &'a State, user: &'a UserInfo) -> Self {
-        Self { state, user, permissions: Permissions::of(state, user) }
+        Self {
+            state,
+            user,
+            permissions: Permissions::of(state, user),
+            liveness: LivenessReport::default(),
+        }
+    }
+
+    /// Adds the agents' probes, without which no service counts as closed to direct calls.
+    #[must_use]
+    pub fn with_liveness(self, liveness: LivenessReport) -> Self {
+        Self { liveness, ..self }
     }
 
     /// The namespaces that a workspace names, a cluster reports, or an object is in.

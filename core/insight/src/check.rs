@@ -3,7 +3,7 @@
 //! A control plane node runs them for `rialto check`, the web UI and its metrics. If the node runs
 //! an earlier release, the CLI runs them itself on data from the REST API.
 
-use rialto_control::compile::problems;
+use rialto_control::compile::{has_allow_policy, problems};
 use rialto_control::liveness::LivenessReport;
 use rialto_control::state::State;
 use rialto_control::status;
@@ -21,6 +21,7 @@ use crate::view::FederationView;
 
 mod clusters;
 mod components;
+mod direct_access;
 mod edges;
 mod exports;
 mod external;
@@ -68,12 +69,18 @@ pub struct CheckedService {
     /// `NAMESPACE/NAME`
     name: String,
     status: ServiceStatus,
+    /// `false` for a service from a document, which does not show it.
+    has_allow_policy: bool,
 }
 
 impl CheckedService {
     /// `None` if the document has no status of a service.
     pub fn from_document(document: &Document) -> Option<Self> {
-        Some(Self { name: text::object_name(document), status: text::parse_status(document)? })
+        Some(Self {
+            name: text::object_name(document),
+            status: text::parse_status(document)?,
+            has_allow_policy: false,
+        })
     }
 }
 
@@ -90,7 +97,8 @@ impl StoredObjects {
         let services = state.services().filter_map(|name| {
             let mut status = state.status_without_addresses(name)?;
             liveness.add_health(name, &mut status);
-            Some(CheckedService { name: name.to_string(), status })
+            let has_allow_policy = has_allow_policy(state, name);
+            Some(CheckedService { name: name.to_string(), status, has_allow_policy })
         });
         let services = services.collect();
         let near_budget = documents(Kind::Workspace).into_iter();
@@ -143,6 +151,7 @@ impl CheckInput {
         let disconnected = &clusters::disconnected_pairs(&stored.clusters, self.traffic.as_ref());
         let paths = stateful::Reachability { gateways: &gateways, disconnected };
         checks.extend(stateful::check_stateful(&stored.services, &paths));
+        checks.extend(direct_access::check_direct_access(&stored.services));
         checks.extend(exports::check_exports(&stored.clusters, &stored.services));
         checks.extend(external::check_external(&stored.rules, &stored.services));
         checks.extend(rules::check_rules(&stored.rules, now));
@@ -162,6 +171,7 @@ pub fn check_workloads(state: &State, view: &FederationView, now: Timestamp) -> 
     );
     let paths = stateful::Reachability { gateways: view.gateways_by_cluster(), disconnected: &[] };
     checks.extend(stateful::check_stateful(&stored.services, &paths));
+    checks.extend(direct_access::check_direct_access(&stored.services));
     checks.extend(exports::check_exports(&[], &stored.services));
     checks.extend(rules::check_rules(&stored.rules, now));
     checks.extend(stored.statements);

@@ -13,6 +13,7 @@ pub mod access_review;
 pub mod causes;
 pub mod check;
 pub(crate) mod connectivity;
+pub mod direct_access;
 mod limits;
 pub mod origins;
 pub mod plan;

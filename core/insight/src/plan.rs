@@ -115,7 +115,9 @@ impl Question<'_> {
         let names = hostnames.iter().filter_map(|it| unpredicted::name(it, versions, traffic));
         let clusters = self.before.state().clusters();
         let addresses = clusters.filter_map(|it| unpredicted::addresses(it.name, versions));
-        let mut found: Vec<Caveat> = names.chain(addresses).collect();
+        let changed = self.after.changed_services(self.before);
+        let direct = changed.iter().flat_map(|it| unpredicted::direct_calls(it, versions));
+        let mut found: Vec<Caveat> = names.chain(addresses).chain(direct).collect();
         found.retain(|caveat| {
             caveat.services.iter().all(|it| self.visibility.sees_services_in(&it.namespace))
         });

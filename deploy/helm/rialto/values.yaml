@@ -56,6 +56,9 @@ rbac:
   # Lets the agent create, change and delete Services in all namespaces. A ServiceAlias with
   # `clusterLocal: true` needs it only where the cluster has no Service of that name.
   createServices: false
+  # Lets the agent read, create, change and delete NetworkPolicies in all namespaces. An export with
+  # `directAccess: Deny` needs it.
+  networkPolicies: false
 
 # Each component also takes `nodeSelector`, `tolerations`, `affinity`, `priorityClassName`,
 # `topologySpreadConstraints`, `podLabels`, `podAnnotations`, `podSecurityContext` and

@@ -89,6 +89,7 @@ impl East {
                 cluster: constant(),
                 edges: constant(),
                 components: constant(),
+                direct_access: constant(),
             },
             statements: stated,
             statement_statuses,

@@ -22,7 +22,7 @@ pub(super) fn for_export(
             ConditionSpec::new("Ready", false, "Failed", failed),
         ]
     };
-    match state.validity {
+    match &state.validity {
         ExportValidity::Valid => {}
         ExportValidity::NoService => {
             return invalid("NoService", "there is no Service of this name in the namespace");
@@ -31,8 +31,8 @@ pub(super) fn for_export(
             let message = "a Service of type ExternalName has no endpoints to export";
             return invalid("InvalidServiceType", message);
         }
-        ExportValidity::InvalidAnnotation(name) => {
-            let message = format!("set the annotation `{name}` to \"true\" or \"false\"");
+        ExportValidity::InvalidAnnotation(error) => {
+            let message = format!("the annotation {error}");
             return invalid("InvalidAnnotation", &message);
         }
     }

@@ -184,17 +184,17 @@ pub(super) fn export_states(
     exports: &HashMap<ObjectKey, ServiceExport>,
 ) -> Exports {
     let state = |(key, export): (&ObjectKey, &ServiceExport)| {
-        let validity = match services.get(key).filter(|service| !is_placeholder(service)) {
-            None => ExportValidity::NoService,
-            Some(service) if is_external_name(service) => ExportValidity::InvalidServiceType,
-            Some(_) => match export.metadata.annotations.options() {
-                Ok(_) => ExportValidity::Valid,
-                Err(name) => ExportValidity::InvalidAnnotation(name),
-            },
+        let options = export.metadata.annotations.options();
+        let validity = match (&options, services.get(key).filter(|it| !is_placeholder(it))) {
+            (Err(error), _) => ExportValidity::InvalidAnnotation(error.clone()),
+            (_, None) => ExportValidity::NoService,
+            (_, Some(service)) if is_external_name(service) => ExportValidity::InvalidServiceType,
+            (_, Some(_)) => ExportValidity::Valid,
         };
+        let deny_direct = options.unwrap_or_default().deny_direct;
         let generation = export.metadata.generation;
         let conditions = export.status.conditions.clone();
-        Some((service_name(key)?, ExportState { validity, generation, conditions }))
+        Some((service_name(key)?, ExportState { validity, generation, conditions, deny_direct }))
     };
     exports.iter().filter_map(state).collect()
 }

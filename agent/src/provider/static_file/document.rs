@@ -358,6 +358,7 @@ impl RegistryValidator<'_> {
             options: ExportOptions {
                 endpoint_ips: item.endpoint_ips,
                 disable_failover: item.disable_failover,
+                deny_direct: None,
             },
             headless: item.headless,
             client_affinity_s,

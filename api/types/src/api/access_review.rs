@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::id::{ClusterName, Namespace, ResourceName, Revision, ServiceName, SpiffeId, Timestamp};
 use crate::object::{Key, Kind, Permission, RoleKind, RoleRule};
 use crate::rbac::{Location, Scope, Verb};
+use crate::resource::direct_access::DirectAccessByCluster;
 use crate::resource::policy::AccessAction;
 
 /// The authenticated user, and everything that they are granted.
@@ -171,6 +172,10 @@ pub struct WhoCanCall {
     pub rules: Vec<CallRule>,
     /// The callers that gateways reported in the last minutes.
     pub observed: Vec<ObservedCaller>,
+    /// Whether calls can bypass the gateways, by cluster. Absent without an ALLOW policy or
+    /// `directAccess: Deny`.
+    #[serde(default, skip_serializing_if = "DirectAccessByCluster::is_empty")]
+    pub direct_access: DirectAccessByCluster,
 }
 
 /// One rule of a service's compiled access entry.
@@ -260,6 +265,10 @@ pub struct AccessMatrixRow {
     pub service: ServiceName,
     /// One for each of `callers`.
     pub cells: Vec<AccessCell>,
+    /// Whether calls can bypass the gateways, by cluster. Absent without an ALLOW policy or
+    /// `directAccess: Deny`.
+    #[serde(default, skip_serializing_if = "DirectAccessByCluster::is_empty")]
+    pub direct_access: DirectAccessByCluster,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]

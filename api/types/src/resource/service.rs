@@ -9,6 +9,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::format::Format;
 use crate::id::{ClusterName, Hostname, PortName, ResourceName, ServiceName};
+use crate::resource::direct_access::{
+    DirectAccess, DirectAccessByCluster, DirectAccessDenial, DirectAccessException,
+    DirectAccessState, DirectAccessStatus, check_exceptions,
+};
 use crate::resource::owner::Owner;
 use crate::resource::spec::{Reference, References, ResourceSpec};
 use crate::resource::stateful::{ExportOptions, StatefulStatus};
@@ -196,21 +200,34 @@ pub struct ServiceExportSpec {
     /// The clusters hold different data, so each caller uses one cluster and never another.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub disable_failover: bool,
+    /// `Deny` makes a Kubernetes cluster's agent write a NetworkPolicy that leaves the gateways as
+    /// the only way to the service's pods. The default is `Allow`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub direct_access: Option<DirectAccess>,
+    /// The callers that may connect directly despite `directAccess: Deny`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub direct_access_exceptions: Vec<DirectAccessException>,
 }
 
 impl ServiceExportSpec {
     pub fn options(&self) -> ExportOptions {
-        ExportOptions { endpoint_ips: self.endpoint_ips, disable_failover: self.disable_failover }
+        ExportOptions {
+            endpoint_ips: self.endpoint_ips,
+            disable_failover: self.disable_failover,
+            deny_direct: (self.direct_access == Some(DirectAccess::Deny))
+                .then(|| DirectAccessDenial { exceptions: self.direct_access_exceptions.clone() }),
+        }
     }
 }
 
 impl ResourceSpec for ServiceExportSpec {
     fn check(&self) -> Result<(), FieldError> {
-        Ok(())
+        let field = "spec.directAccessExceptions";
+        check_exceptions(field, self.direct_access, &self.direct_access_exceptions)
     }
 
     fn format(&self) -> Format {
-        self.options().format()
+        if self.direct_access.is_some() { Format::NINTH } else { self.options().format() }
     }
 
     fn references(&self, found: &mut References<'_>) {
@@ -275,6 +292,21 @@ pub struct ServiceStatus {
 }
 
 impl ServiceStatus {
+    /// The clusters whose export denies direct calls. A closed one names who still gets through.
+    pub fn direct_access(&self) -> DirectAccessByCluster {
+        let denying = self.clusters.iter().filter_map(|(cluster, inside)| {
+            let mut status = inside.direct_access.clone()?;
+            if status.state == DirectAccessState::Closed {
+                status.reason += "; still admitted: each pod's own node";
+                status
+                    .reason
+                    .extend(inside.direct_access_exceptions.iter().map(|it| format!(", {it}")));
+            }
+            Some((cluster.clone(), status))
+        });
+        denying.collect()
+    }
+
     /// One sentence for each refused export.
     pub fn refusals(&self) -> impl Iterator<Item = String> {
         self.refused_exports.iter().map(|cluster| {
@@ -324,6 +356,11 @@ pub struct ServiceInCluster {
     /// Absent for a service of Kubernetes or of a registry file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<ServiceOrigin>,
+    /// Absent unless its export sets `directAccess: Deny`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub direct_access: Option<DirectAccessStatus>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub direct_access_exceptions: Vec<DirectAccessException>,
 }
 
 /// Where a fleet's agent found a service that is not in its registry file.

@@ -10,13 +10,16 @@ use serde::{Deserialize, Serialize};
 
 use crate::format::Format;
 use crate::id::{ClusterName, EndpointName};
+use crate::resource::direct_access::DirectAccessDenial;
 
 /// What an export asks for; see [`crate::resource::service::ServiceExportSpec`].
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct ExportOptions {
     pub endpoint_ips: bool,
     pub disable_failover: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub deny_direct: Option<DirectAccessDenial>,
 }
 
 impl ExportOptions {
@@ -25,16 +28,20 @@ impl ExportOptions {
     }
 
     /// The oldest format that can represent the options.
-    pub fn format(self) -> Format {
+    pub fn format(&self) -> Format {
+        if self.deny_direct.is_some() {
+            return Format::NINTH;
+        }
         if self.is_empty() { Format::FIRST } else { Format::EIGHTH }
     }
 
-    /// The options that either of the two sets.
+    /// The options that either of the two sets. The exceptions of `other` take precedence.
     #[must_use]
-    pub fn union(self, other: Self) -> Self {
+    pub fn union(self, other: &Self) -> Self {
         Self {
             endpoint_ips: self.endpoint_ips || other.endpoint_ips,
             disable_failover: self.disable_failover || other.disable_failover,
+            deny_direct: other.deny_direct.clone().or(self.deny_direct),
         }
     }
 }

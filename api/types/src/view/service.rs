@@ -12,6 +12,7 @@ use super::{Level, Ref};
 use crate::duration;
 use crate::error::Code;
 use crate::id::{ClusterName, ResourceName, Revision, ServiceName, SpiffeId, Timestamp};
+use crate::resource::direct_access::DirectAccessByCluster;
 use crate::resource::owner::Owner;
 use crate::resource::policy::AccessAction;
 use crate::traffic::{Rates, ReportingGap, Series};
@@ -56,6 +57,10 @@ pub struct ServicePage {
     /// Absent unless an export sets `endpointIps` or `disableFailover`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stateful: Option<crate::resource::stateful::StatefulStatus>,
+    /// Whether calls can bypass the gateways, by cluster. Absent without an ALLOW policy or
+    /// `directAccess: Deny`.
+    #[serde(default, skip_serializing_if = "DirectAccessByCluster::is_empty")]
+    pub direct_access: DirectAccessByCluster,
     pub routes: Vec<RouteView>,
     /// Absent if `shift` cannot act on it: several rules without a match, or several routes.
     #[serde(default, skip_serializing_if = "Option::is_none")]

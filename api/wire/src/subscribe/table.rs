@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::limits;
-use crate::reload;
+use crate::{probe, reload};
 use prost::Message;
 use rialto_types::edge::EdgeTable;
 use rialto_types::error::Chain;
@@ -14,6 +14,7 @@ use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::format::Format;
 use rialto_types::local::LocalTable;
 use tokio::sync::{mpsc, watch};
+use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
@@ -23,7 +24,9 @@ use super::{Backoff, ConfigHandler, DiskCache};
 use crate::grpc::local_client::LocalClient;
 use crate::grpc::local_message::Message as ToAgent;
 use crate::grpc::local_reply::Message as FromAgent;
-use crate::grpc::{EdgeDocument, Heartbeat, LocalHello, LocalMessage, Table, TablePosition};
+use crate::grpc::{
+    EdgeDocument, Heartbeat, LocalHello, LocalMessage, ProbeRound, Table, TablePosition,
+};
 use crate::heartbeat::{HeartbeatTick, HeartbeatTimer};
 use crate::identity::{self, Identity};
 
@@ -260,12 +263,17 @@ impl TableSession<'_> {
         }
         let mut beat = HeartbeatTimer::default();
         let mut reporter = FindingReporter::default();
+        let mut probing = JoinSet::new();
         loop {
             let message = tokio::select! {
                 message = incoming.message() => message,
                 found = next_findings(&mut findings) => {
                     reporter.findings = found;
                     reporter.report(&sender).await?;
+                    continue;
+                }
+                Some(Ok(reached)) = probing.join_next() => {
+                    send(&sender, ToAgent::Reached(reached)).await?;
                     continue;
                 }
                 due = beat.next() => {
@@ -280,27 +288,36 @@ impl TableSession<'_> {
             };
             beat.record_activity();
             let message = message?.ok_or(SubscriptionError::Ended { peer: PEER })?.message;
-            let offered = match (message, &*current) {
-                (Some(FromAgent::Table(table)), _) => table.to_table(),
-                (Some(FromAgent::Change(change)), Some(current)) => change.apply(current),
-                (Some(FromAgent::Change(_)), None) => return Err(SubscriptionError::NoBaseTable),
-                (Some(FromAgent::Heartbeat(heartbeat)), _) => {
-                    self.handle_heartbeat(heartbeat);
-                    continue;
-                }
-                (Some(FromAgent::Edge(document)), _) => {
-                    self.handle_edge_table(&document).await;
-                    continue;
-                }
-                (Some(FromAgent::EdgeChange(document)), _) => {
-                    self.handle_edge_change(&document).await?;
-                    continue;
-                }
-                (None, _) => continue,
-            };
-            self.handle_table(offered.map_err(SubscriptionError::InvalidTable)?, current, &sender)
-                .await?;
+            if let Some(message) = message {
+                self.handle_message(message, current, &mut probing, &sender).await?;
+            }
         }
+    }
+
+    async fn handle_message(
+        &mut self,
+        message: FromAgent,
+        current: &mut CurrentTable,
+        probing: &mut JoinSet<ProbeRound>,
+        sender: &mpsc::Sender<LocalMessage>,
+    ) -> Result<(), SubscriptionError> {
+        match message {
+            FromAgent::Table(table) => {
+                let table = table.to_table().map_err(SubscriptionError::InvalidTable)?;
+                self.handle_table(table, current, sender).await?;
+            }
+            FromAgent::Change(change) => {
+                let base = current.as_ref().ok_or(SubscriptionError::NoBaseTable)?;
+                let table = change.apply(base).map_err(SubscriptionError::InvalidTable)?;
+                self.handle_table(table, current, sender).await?;
+            }
+            FromAgent::Heartbeat(heartbeat) => self.handle_heartbeat(heartbeat),
+            FromAgent::Edge(document) => self.handle_edge_table(&document).await,
+            FromAgent::EdgeChange(document) => self.handle_edge_change(&document).await?,
+            // Dropping the set aborts an earlier round.
+            FromAgent::Probe(round) => *probing = JoinSet::from_iter([probe::respond(round)]),
+        }
+        Ok(())
     }
 
     /// An unreadable table does not end the stream, so that endpoints stay current.

@@ -286,6 +286,9 @@ fn render_service(document: &Document, style: Style) -> String {
     for (name, in_cluster) in &status.clusters {
         text.extend(in_cluster.origin.iter().map(|it| format!("  {name} has it as {it}\n")));
     }
+    for (cluster, direct) in status.direct_access() {
+        text.push_str(&format!("  {}\n", direct.describe(&cluster)));
+    }
     for conflict in status.refusals().chain(status.conflicts.iter().cloned()) {
         text.push_str(&format!("  {} {conflict}\n", style.warning("!")));
     }

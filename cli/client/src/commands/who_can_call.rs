@@ -35,6 +35,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
 
 fn render(answer: &WhoCanCall, style: Style) -> String {
     let mut text = format!("{}: {}\n", style.heading(&answer.service.to_string()), answer.summary);
+    text.extend(answer.direct_access.iter().map(|(cluster, it)| it.describe(cluster) + "\n"));
     if !answer.rules.is_empty() {
         let mut table = TextTable::new(&["ACTION", "CALLERS", "REQUESTS", "REASON"]);
         for rule in &answer.rules {

@@ -29,6 +29,12 @@ pub(super) fn compile(state: &State, service: &ServiceName) -> Option<AccessEntr
     (!policies.is_empty()).then(|| AccessEntry::new(service.clone(), policies))
 }
 
+/// Whether an enforced ALLOW policy selects the service.
+pub fn has_allow_policy(state: &State, service: &ServiceName) -> bool {
+    let policies = compile(state, service).map(|entry| entry.policies).unwrap_or_default();
+    policies.iter().any(|policy| policy.action == AccessAction::Allow)
+}
+
 /// A policy, and the differing versions of it that clusters state.
 fn compile_versions(state: &State, key: &Key, service: &ServiceName) -> versions::PolicyVersions {
     let in_force = state.resource(key).map(|resource| &resource.spec);

@@ -524,5 +524,6 @@ fn import_entry(name: &ServiceName, definition: &Definition) -> ImportEntry {
         clusters: definition.exporters.clone(),
         conflicts: [&definition.conflicts[..], &definition.partial_ports].concat(),
         origin: definition.origin.clone().filter(|origin| origin.affects_publishing(name)),
+        deny_direct: definition.deny_direct.clone(),
     }
 }

@@ -12,6 +12,8 @@ use rialto_types::resource::cluster::{
 use rialto_types::resource::service::{EndpointCount, ServiceStatus};
 use serde::{Deserialize, Serialize};
 
+use super::direct_access::add_direct_access;
+
 /// The liveness data that one node sends to another, or the merged data of all nodes.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -176,11 +178,13 @@ impl LivenessReport {
         self
     }
 
-    /// Adds the connected agents' endpoint counts to a service's status. The report must be merged.
+    /// Adds the connected agents' endpoint counts and probe results to a service's status. The
+    /// report must be merged.
     pub fn add_health(&self, service: &ServiceName, status: &mut ServiceStatus) {
         for (name, cluster) in &mut status.clusters {
             let Ok(at) = self.agents.binary_search_by(|it| it.cluster.cmp(name)) else { continue };
             let agent = &self.agents[at];
+            add_direct_access(&agent.contact, agent.examined.as_ref(), service, cluster);
             let is_current = agent.contact.state == ContactState::Connected;
             let Some(age_ms) = agent.health_age_ms.filter(|_| is_current) else { continue };
             let rest = &agent.health[agent.health.partition_point(|it| it.service < *service)..];

@@ -197,6 +197,8 @@ fn an_agent_that_never_connected_is_unknown_and_reports_no_health() {
     };
     let counts = |liveness: &LivenessTracker, now| {
         let inside = rialto_types::resource::service::ServiceInCluster {
+            direct_access: None,
+            direct_access_exceptions: Vec::new(),
             exported: true,
             exported_by: None,
             origin: None,
@@ -307,6 +309,7 @@ fn agent_findings_are_reported_with_their_age_and_clock_skew() {
     let mut liveness = LivenessTracker::default();
     let start = start();
     let told = |at: u64, count: usize| DiagnosticsReport {
+        direct_access: Default::default(),
         version: "0.0.0".into(),
         at: Timestamp::from_unix_ms(at),
         pod: None,

@@ -9,6 +9,7 @@ use rialto_types::id::{ClusterName, GatewayName, Revision, Role, Timestamp};
 use rialto_types::report::HealthSummary;
 use rialto_types::resource::cluster::{ComponentContact, ContactState, SubscriberStatus};
 
+use super::direct_access;
 use super::report::{
     AgentReport, GracefulExit, HeartbeatStatus, LivenessReport, MemberReport, SubscriberKey,
 };
@@ -225,13 +226,16 @@ impl LivenessTracker {
         now: Instant,
     ) {
         let Some(agent) = self.agent(cluster, stream) else { return };
-        let DiagnosticsReport { version, at, pod, findings } = diagnostics;
+        let DiagnosticsReport { version, at, pod, findings, direct_access } = diagnostics;
+        let direct_access = direct_access::recent(direct_access, at);
         let findings = findings.into_iter().take(limits::FINDINGS_MAX).map(Finding::truncated);
         let findings = findings.collect();
         let ahead = i128::from(at.unix_ms) - i128::from(clock.unix_ms);
         let clock_ahead_ms = i64::try_from(ahead).unwrap_or(i64::MAX);
-        agent.diagnosis =
-            Some((now, AgentDiagnostics { version, clock_ahead_ms, age_ms: 0, pod, findings }));
+        agent.diagnosis = Some((
+            now,
+            AgentDiagnostics { version, clock_ahead_ms, age_ms: 0, pod, findings, direct_access },
+        ));
     }
 
     pub fn agent_closed(&mut self, cluster: &ClusterName, stream: StreamId) {

@@ -14,9 +14,9 @@ use rialto_types::snapshot::{AccessGuardrails, CompiledPolicy, CompiledSource};
 
 use super::Reviewer;
 use super::samples::{CallSamples, example_namespace};
-use crate::limits;
 use crate::view::stats::involves;
 use crate::view::{ISOLATED, NEEDS_TOKEN, describe_operation, describe_source, describe_token};
+use crate::{direct_access, limits};
 
 impl Reviewer<'_> {
     pub fn who_can_call(
@@ -54,6 +54,7 @@ impl Reviewer<'_> {
             summary,
             rules,
             observed: observed.unwrap_or_default(),
+            direct_access: direct_access::by_cluster(self.state, &self.liveness.agents, service),
         })
     }
 

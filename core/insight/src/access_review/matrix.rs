@@ -11,7 +11,7 @@ use rialto_types::rbac::{Location, Scope, Verb};
 
 use super::Reviewer;
 use super::samples::{CallSamples, example_namespace};
-use crate::limits;
+use crate::{direct_access, limits};
 
 impl Reviewer<'_> {
     pub fn access_matrix(&self, query: &AccessMatrixQuery) -> AccessMatrix {
@@ -25,7 +25,9 @@ impl Reviewer<'_> {
             let mut cells: Vec<_> =
                 columns.iter().map(|(_, members)| samples.access_of_namespaces(members)).collect();
             cells.push(samples.access_of_others(&shown));
-            AccessMatrixRow { service: service.clone(), cells }
+            let direct_access =
+                direct_access::by_cluster(self.state, &self.liveness.agents, service);
+            AccessMatrixRow { service: service.clone(), cells, direct_access }
         };
         let services = self.matrix_services(query);
         let page = services.iter().skip(query.offset as usize).take(limits::MATRIX_ROWS_MAX);

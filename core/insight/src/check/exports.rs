@@ -14,7 +14,7 @@ pub(super) fn check_exports(
     services: &[CheckedService],
 ) -> Vec<CheckOutcome> {
     let mut findings: Vec<CheckOutcome> = check_default(clusters).into_iter().collect();
-    for CheckedService { name, status } in services {
+    for CheckedService { name, status, .. } in services {
         for (cluster, refusal) in status.refused_exports.iter().zip(status.refusals()) {
             let fix = format!(
                 "bind the role `exporter` to `agent:{cluster}` in the service's workspace, or stop \

@@ -28,7 +28,7 @@ pub(super) fn check_services(
     let mut exported = 0;
     let mut unknown: BTreeMap<ClusterName, usize> = BTreeMap::new();
     let mut without_gateway: BTreeMap<ClusterName, GatewayImpact> = BTreeMap::new();
-    for CheckedService { name, status } in services {
+    for CheckedService { name, status, .. } in services {
         let first_new = findings.len();
         for conflict in &status.conflicts {
             let finding =

@@ -25,7 +25,7 @@ pub(super) fn check_stateful(
     paths: &Reachability<'_>,
 ) -> Vec<CheckOutcome> {
     let mut findings = Vec::new();
-    for CheckedService { name, status } in services {
+    for CheckedService { name, status, .. } in services {
         let outcomes = check_pinning(name, status, paths).into_iter();
         let outcomes = outcomes.chain(check_endpoints(name, status));
         findings.extend(outcomes.map(|it| it.with_subject(format!("service {name}"))));

@@ -151,3 +151,43 @@ pub(super) fn addresses(cluster: &ClusterName, versions: [&Compilation; 2]) -> O
     );
     (old? != new?).then_some(Caveat { kind: CaveatKind::Incomplete, services: Vec::new(), text })
 }
+
+/// Direct calls pass no gateway, so the metrics do not show who would lose them.
+pub(super) fn direct_calls(service: &ServiceName, versions: [&Compilation; 2]) -> Vec<Caveat> {
+    let [old, new] = versions.map(|it| it.services().get(service).map(|it| &it.definition));
+    let [was, is] = [old, new].map(|it| it.map(|it| it.deny_direct.clone()).unwrap_or_default());
+    let caveat = |kind, cluster: &ClusterName, effect: &str| {
+        let text = format!("Direct calls to {service} in {cluster} would {effect}.");
+        Caveat { kind, services: vec![service.clone()], text }
+    };
+    let opened = was.keys().filter(|cluster| !is.contains_key(*cluster));
+    let mut found: Vec<Caveat> =
+        opened.map(|it| caveat(CaveatKind::NotModelled, it, "no longer be denied")).collect();
+    let Some(new) = new else { return found };
+    for (cluster, denial) in is.iter().filter(|(cluster, it)| was.get(*cluster) != Some(*it)) {
+        if !versions[1].state().has_own_virtual_ips(cluster) {
+            let effect = "stay open: only a Kubernetes agent in mode `Control` can close them";
+            found.push(caveat(CaveatKind::NotModelled, cluster, effect));
+            continue;
+        }
+        let ports = new.exporters.get(cluster).into_iter().flatten();
+        let ports: String =
+            ports.map(|it| format!("{}/{}, ", it.port, it.protocol.as_str())).collect();
+        let except: String =
+            denial.exceptions.iter().map(|it| format!(", except from {it}")).collect();
+        let callers = match new.headless {
+            true => "it is headless, so its federated name leads to the pods too",
+            false => "such calls are not observed",
+        };
+        let effect = format!(
+            "close on {ports}and on every other port of its pods, such as for metrics or \
+             replication{except}; {callers}"
+        );
+        let only_widens = was
+            .get(cluster)
+            .is_some_and(|was| was.exceptions.iter().all(|it| denial.exceptions.contains(it)));
+        let kind = if only_widens { CaveatKind::NotModelled } else { CaveatKind::Incomplete };
+        found.push(caveat(kind, cluster, &effect));
+    }
+    found
+}

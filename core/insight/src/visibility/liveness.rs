@@ -41,7 +41,11 @@ impl Visibility {
             let health = health.filter(|summary| self.sees_services_in(&summary.service.namespace));
             let examined = agent.examined.as_ref().map(|examined| {
                 let findings = examined.findings.iter().filter_map(|it| self.finding(it)).collect();
-                AgentDiagnostics { findings, ..examined.clone() }
+                let mut visible = AgentDiagnostics { findings, ..examined.clone() };
+                visible
+                    .direct_access
+                    .retain(|service, _| self.reads_services_in(&service.namespace));
+                visible
             });
             AgentReport {
                 cluster: agent.cluster.clone(),

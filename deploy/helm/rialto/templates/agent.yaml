@@ -82,6 +82,12 @@ rules:
   resources: [services]
   verbs: [create, patch, delete]
 {{- end }}
+{{- if dig "networkPolicies" false (.Values.rbac | default dict) }}
+# A NetworkPolicy for each export that denies direct calls.
+- apiGroups: [networking.k8s.io]
+  resources: [networkpolicies]
+  verbs: [list, create, update, delete]
+{{- end }}
 # This role owns them, so that they are deleted with the release. The owner reference needs its UID.
 - apiGroups: [rbac.authorization.k8s.io]
   resources: [clusterroles]

@@ -44,6 +44,10 @@ spec:
   {{- range dig "apiServerPorts" (list 443 6443) $policy }}
   - ports: [{port: {{ . }}}]
   {{- end }}
+  {{- if dig "networkPolicies" false ($.Values.rbac | default dict) }}
+  # A probe of a closed service must fail at its pod, not here.
+  - to: [{namespaceSelector: {}}]
+  {{- end }}
   {{- range $policy.extraEgress }}
   - {{ toJson . }}
   {{- end }}

@@ -25,6 +25,7 @@ fn entry(ports: Vec<ImportPort>, conflicts: &[(ConflictReason, &str)]) -> Import
     };
     ImportEntry {
         origin: None,
+        deny_direct: Default::default(),
         service: "shop/web".parse().expect("a service"),
         headless: false,
         traits: ImportProperties { ports: ports.clone(), ..ImportProperties::default() },
@@ -34,7 +35,7 @@ fn entry(ports: Vec<ImportPort>, conflicts: &[(ConflictReason, &str)]) -> Import
 }
 
 fn state(validity: ExportValidity) -> ExportState {
-    ExportState { validity, generation: 3, conditions: Vec::new() }
+    ExportState { validity, generation: 3, conditions: Vec::new(), deny_direct: None }
 }
 
 /// `TYPE=STATUS REASON: MESSAGE` of each.

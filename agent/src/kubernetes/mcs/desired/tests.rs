@@ -58,6 +58,7 @@ fn snapshot(headless: Option<Vec<HeadlessEndpoint>>, traits: ImportProperties) -
     };
     let import = ImportEntry {
         origin: None,
+        deny_direct: Default::default(),
         service: parse("shop/web"),
         headless: headless.is_some(),
         traits,
@@ -266,8 +267,12 @@ fn unsupported_ports_and_one_pod_per_remote_cluster_are_recorded() {
 
 #[test]
 fn exports_get_status_conditions() {
-    let state =
-        ExportState { validity: ExportValidity::NoService, generation: 1, conditions: Vec::new() };
+    let state = ExportState {
+        validity: ExportValidity::NoService,
+        generation: 1,
+        conditions: Vec::new(),
+        deny_direct: None,
+    };
     let exports: Exports = [(parse("shop/missing"), state)].into();
     let desired = build(&snapshot(None, traits()), &VirtualIps::new(), &exports);
     assert_eq!(desired.exports[&parse("shop/missing")][0].reason, "NoService");
@@ -275,8 +280,12 @@ fn exports_get_status_conditions() {
 
 #[test]
 fn an_export_that_no_grant_covers_has_failed_with_the_reason() {
-    let state =
-        ExportState { validity: ExportValidity::Valid, generation: 1, conditions: Vec::new() };
+    let state = ExportState {
+        validity: ExportValidity::Valid,
+        generation: 1,
+        conditions: Vec::new(),
+        deny_direct: None,
+    };
     let exports: Exports =
         [(parse("bank/ledger"), state.clone()), (parse("shop/new"), state)].into();
     let refused = RefusedExports::parse(&["bank".into()]);

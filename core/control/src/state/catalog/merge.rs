@@ -12,6 +12,7 @@ use std::num::NonZeroU16;
 
 use rialto_types::id::{ClusterName, Timestamp};
 use rialto_types::report::ReportedService;
+use rialto_types::resource::direct_access::DirectAccessDenial;
 use rialto_types::resource::import::{
     Conflict, ConflictReason, ImportPort, ImportProperties, PortProtocol,
 };
@@ -60,6 +61,8 @@ pub struct Definition {
     pub(crate) disables_failover: bool,
     /// The clusters whose export asks for virtual IPs of endpoints.
     pub endpoint_ip_clusters: BTreeSet<ClusterName>,
+    /// The clusters whose export denies direct calls.
+    pub deny_direct: BTreeMap<ClusterName, DirectAccessDenial>,
 }
 
 impl Definition {
@@ -187,6 +190,9 @@ fn merge_options(exports: &[ClusterExport<'_>], merged: &mut Definition) {
     merged.disables_failover = exports.iter().any(|export| export.options.disable_failover);
     let asking = exports.iter().filter(|export| export.options.endpoint_ips);
     merged.endpoint_ip_clusters = asking.map(|export| export.cluster.clone()).collect();
+    let denial =
+        |it: &ClusterExport<'_>| Some((it.cluster.clone(), it.options.deny_direct.clone()?));
+    merged.deny_direct = exports.iter().filter_map(denial).collect();
 }
 
 fn partial_ports(merged: &Definition) -> Vec<Conflict> {

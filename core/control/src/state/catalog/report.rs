@@ -235,6 +235,12 @@ pub fn check_reported_service(
         let what = format!("bytes of exported labels and annotations of service {name}");
         quota(&what, bytes, limits::METADATA_BYTES_MAX)?;
     }
+    if let Some(denial) = &service.options.deny_direct {
+        let what = format!("direct access exceptions of service {name}");
+        quota(&what, denial.exceptions.len(), limits::DIRECT_ACCESS_ITEMS_MAX)?;
+        let bytes = denial.exceptions.iter().map(|it| it.to_string().len()).sum();
+        quota(&format!("bytes of {what}"), bytes, limits::METADATA_BYTES_MAX)?;
+    }
     let endpoints = service.headless.as_ref().map_or(0, Vec::len);
     let what = format!("endpoints of headless service {name}");
     quota(&what, endpoints, limits::HEADLESS_ENDPOINTS_MAX)?;

@@ -9,6 +9,7 @@ use rialto_types::id::{ClusterName, ServiceName, Timestamp, VipKey};
 use rialto_types::map::Map;
 use rialto_types::object::{Document, Key, Kind, Metadata, Resource, Spec};
 use rialto_types::resource::cluster::ClusterSpec;
+use rialto_types::resource::direct_access::DirectAccessStatus;
 use rialto_types::resource::naming::EXTERNAL_HOST_LABEL;
 use rialto_types::resource::owner::Owner;
 use rialto_types::resource::service::{
@@ -39,8 +40,16 @@ impl State {
         let clusters = holders.into_iter().map(|(cluster, exported_by)| {
             let exported = exported_by.is_some();
             let origin = self.service_origin(service, cluster).cloned();
-            let endpoints = Vec::new();
-            (cluster.clone(), ServiceInCluster { exported, exported_by, endpoints, origin })
+            let denial = definition.deny_direct.get(cluster);
+            let inside = ServiceInCluster {
+                exported,
+                exported_by,
+                endpoints: Vec::new(),
+                origin,
+                direct_access: denial.map(|_| self.untested_direct_access(cluster)),
+                direct_access_exceptions: denial.cloned().unwrap_or_default().exceptions,
+            };
+            (cluster.clone(), inside)
         });
         let clusters = clusters.collect();
         let mut conflicts = definition.conflict_texts();
@@ -64,6 +73,13 @@ impl State {
             guardrails: self.guardrail_names(&service.namespace),
             stateful: self.stateful_status(service, &definition),
         })
+    }
+
+    fn untested_direct_access(&self, cluster: &ClusterName) -> DirectAccessStatus {
+        if self.has_own_virtual_ips(cluster) {
+            return DirectAccessStatus::unknown("its agent has reported no recent probe");
+        }
+        DirectAccessStatus::open("only a Kubernetes agent in mode `Control` can close them")
     }
 
     /// The virtual IPs at which a cluster's workloads reach a service, IPv4 first.
@@ -101,7 +117,7 @@ impl State {
 
     /// Whether the cluster's platform allocates the virtual IPs, in which case its agent writes
     /// imports.
-    pub(crate) fn has_own_virtual_ips(&self, cluster: &ClusterName) -> bool {
+    pub fn has_own_virtual_ips(&self, cluster: &ClusterName) -> bool {
         self.reported_vips(cluster).is_some()
     }
 
@@ -216,7 +232,7 @@ impl State {
                 .filter(|(spec, _)| spec.clusters.is_empty() || spec.clusters.contains(cluster));
             let by_object = object.map(|(_, since)| since);
             let options = object.map(|(spec, _)| spec.options()).unwrap_or_default();
-            let options = options.union(reported.service.options);
+            let options = options.union(&reported.service.options);
             let since = match (reported.exported_since, by_object) {
                 (Some(own), Some(object)) => own.min(object),
                 (since, None) | (None, since) => since?,

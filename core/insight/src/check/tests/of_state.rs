@@ -109,3 +109,17 @@ fn check_group(StateFixture { state, now, .. }: &StateFixture, group: &str) -> S
     checks.retain(|check| check.group == group);
     text::render(&checks, |_, text| text.to_owned())
 }
+
+#[test]
+fn open_direct_calls_are_a_warning_only_where_an_export_denies_them() {
+    let mut fixture = StateFixture::default();
+    fixture.run("bootstrap 1 demo");
+    fixture.run("put Cluster east {}");
+    fixture.run("report east 1.1 service shop/till tcp:80 vip");
+    let policy = r#"{"targetRefs": [@till], "action": "ALLOW", "rules": []}"#;
+    fixture.run(&format!("put AccessPolicy shop/nobody {policy}"));
+    assert!(check_group(&fixture, "direct calls").contains("- not closed"));
+    fixture.run(r#"put ServiceExport shop/till {"directAccess": "Deny"}"#);
+    let shown = check_group(&fixture, "direct calls");
+    assert!(shown.contains("! shop/till: direct calls in east may be open"), "{shown}");
+}

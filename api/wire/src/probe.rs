@@ -1,0 +1,89 @@
+//! TCP probes, by which an agent compares what it reaches with what its gateways reach.
+
+use std::collections::BTreeSet;
+use std::io::ErrorKind;
+use std::net::SocketAddr;
+
+use futures::{StreamExt, stream};
+use tokio::net::TcpStream;
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+use crate::grpc::ProbeRound;
+use crate::limits;
+
+/// An address is in neither set if the attempt failed locally, for example for lack of sockets.
+#[derive(Debug, Default)]
+pub struct Probed {
+    pub reached: BTreeSet<SocketAddr>,
+    pub blocked: BTreeSet<SocketAddr>,
+}
+
+/// Connects to each address, and sends nothing.
+pub async fn connect_all(addresses: Vec<SocketAddr>) -> Probed {
+    let attempts = stream::iter(addresses).take(limits::PROBE_ADDRESSES_MAX).map(|it| async move {
+        (it, timeout(limits::PROBE_CONNECT_TIMEOUT, TcpStream::connect(it)).await)
+    });
+    let mut attempts = attempts.buffer_unordered(limits::PROBE_CONCURRENCY);
+    let rejections =
+        [ErrorKind::ConnectionRefused, ErrorKind::HostUnreachable, ErrorKind::PermissionDenied];
+    let mut probed = Probed::default();
+    while let Some((address, result)) = attempts.next().await {
+        match result {
+            Ok(Ok(_)) => probed.reached.insert(address),
+            Ok(Err(error)) if !rejections.contains(&error.kind()) => continue,
+            Ok(Err(_)) | Err(_) => probed.blocked.insert(address),
+        };
+    }
+    probed
+}
+
+/// A gateway's response to a round.
+pub(crate) async fn respond(round: ProbeRound) -> ProbeRound {
+    let reached = connect_all(parse(&round)).await.reached;
+    ProbeRound { id: round.id, addresses: reached.iter().map(ToString::to_string).collect() }
+}
+
+fn parse(round: &ProbeRound) -> Vec<SocketAddr> {
+    round.addresses.iter().filter_map(|text| text.parse().ok()).collect()
+}
+
+/// Passes an agent's rounds to the streams of its gateways, one round at a time.
+#[derive(Debug, Clone, Default)]
+pub struct GatewayProbes {
+    round: watch::Sender<ProbeRound>,
+    /// The current round's id, and the addresses that no gateway has reached in it.
+    unreached: watch::Sender<(u64, BTreeSet<SocketAddr>)>,
+}
+
+impl GatewayProbes {
+    /// The addresses that at least one gateway reaches.
+    pub async fn reached(&self, addresses: &[SocketAddr]) -> BTreeSet<SocketAddr> {
+        let asked: BTreeSet<_> =
+            addresses.iter().take(limits::PROBE_ADDRESSES_MAX).copied().collect();
+        if asked.is_empty() {
+            return asked;
+        }
+        let id = rand::random();
+        self.unreached.send_replace((id, asked.clone()));
+        let addresses = asked.iter().map(ToString::to_string).collect();
+        self.round.send_replace(ProbeRound { id, addresses });
+        let mut unreached = self.unreached.subscribe();
+        let all_reached = unreached.wait_for(|(_, rest)| rest.is_empty());
+        drop(timeout(2 * limits::PROBE_CONNECT_TIMEOUT, all_reached).await);
+        &asked - &self.unreached.borrow().1
+    }
+
+    pub fn rounds(&self) -> watch::Receiver<ProbeRound> {
+        self.round.subscribe()
+    }
+
+    /// Ignores a response to an earlier round.
+    pub fn handle_response(&self, response: &ProbeRound) {
+        self.unreached.send_modify(|(id, rest)| {
+            for address in parse(response).iter().filter(|_| *id == response.id) {
+                rest.remove(address);
+            }
+        });
+    }
+}
