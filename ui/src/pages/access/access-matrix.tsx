@@ -11,6 +11,7 @@ import { problemFromError } from '../../api/request';
 import type { AccessMatrix, CallAccess, Level } from '../../api/views';
 import { count } from '../../format';
 import { Command } from '../../components/command';
+import { DirectCalls } from '../../components/direct-calls';
 import { SearchField } from '../../components/tables/filters';
 import { ServiceLink } from '../../components/links';
 import { PageHeader } from '../../components/shell/shell';
@@ -219,6 +220,7 @@ function Reason({
             <Prose text={cell.reason} />
           </p>
         </div>
+        <DirectCalls clusters={row.directAccess} />
         <Command text={`rialto who-can-call ${row.service}`} />
         <p className="eyebrow">Legend</p>
         <div className="row small" style={{ gap: 12 }}>

@@ -4,6 +4,7 @@ import { Fragment } from 'react';
 import type { ServicePage } from '../../api/views';
 import { Command, Copyable } from '../../components/command';
 import { type Column, DataTable } from '../../components/tables/data-table';
+import { DirectCalls } from '../../components/direct-calls';
 import { HealthBadge } from '../../components/health-indicators';
 import { ClusterLink } from '../../components/links';
 import { Age, NoValue } from '../../components/metrics/metrics';
@@ -183,6 +184,17 @@ export function StatefulService({ page: { stateful } }: { page: Pick<ServicePage
           keyOf={({ name }) => name}
         />
       )}
+    </Panel>
+  );
+}
+
+export function DirectAccess({ page }: { page: Pick<ServicePage, 'directAccess'> }) {
+  if (!page.directAccess) return null;
+  return (
+    <Panel title="Direct calls">
+      <div className="stack">
+        <DirectCalls clusters={page.directAccess} />
+      </div>
     </Panel>
   );
 }

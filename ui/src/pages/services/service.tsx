@@ -23,7 +23,7 @@ import { Explain } from './explain';
 import { Faults } from '../traffic/faults';
 import { HealthReasons } from './reasons';
 import { RolloutSection, useRollout } from '../traffic/rollout';
-import { Addresses, Endpoints, StatefulService } from './service-endpoints';
+import { Addresses, DirectAccess, Endpoints, StatefulService } from './service-endpoints';
 import { RequestFlow } from './service-flow';
 import { Access, TrafficPolicy } from './service-policies';
 import { Routes } from './service-routes';
@@ -130,6 +130,7 @@ export function ServicePageView() {
             <div className="column">
               <Endpoints page={page} at={at} />
               <StatefulService page={page} />
+              <DirectAccess page={page} />
               <Addresses page={page} />
               <Panel
                 title="Changes"
