@@ -18,7 +18,7 @@ enforce() {
   on_east_nodes "$rules"
 }
 bank_call() { # POD HOST PORT
-  bank exec "$1" -- sh -c "printf 'GET / HTTP/1.0\r\n\r\n' | nc -w 3 $2 $3 2>&1 | grep . || echo no response"
+  bank exec "$1" -- sh -c "printf 'GET / HTTP/1.0\r\n\r\n' | nc -w 3 $2 $3"
 }
 bank_policy() { # NAME INGRESS
   bank apply -f - >/dev/null <<X
@@ -97,10 +97,10 @@ expect "direct calls in east are closed" r who-can-call bank/ledger
 expect "direct calls in east are closed" r explain --from bank/teller@east --to bank/ledger
 expect balance bank_call teller "$ledger_name" 80
 expect " 403 " bank_call visitor "$ledger_name" 80
-expect "no response" bank_call visitor "$ledger_ip" 80
-expect "no response" bank_call visitor "$ledger_pod" 8080
+expect "timed out" bank_call visitor "$ledger_ip" 80
+expect "timed out" bank_call visitor "$ledger_pod" 8080
 expect balance bank_call prometheus "$ledger_pod" 9090
-expect "no response" bank_call prometheus "$ledger_pod" 8080
+expect "timed out" bank_call prometheus "$ledger_pod" 8080
 step "a denied pod fails by federated name, cluster IP and pod address; an allowed one passes"
 
 bank_policy everybody '[{}]'
@@ -120,8 +120,8 @@ bank_policy default-deny '[]'
 enforce
 until_has "are closed" ledger
 expect balance bank_call teller "$ledger_name" 80
-expect "no response" bank_call visitor "$ledger_pod" 9090
-expect "no response" bank_call prometheus "$ledger_pod" 7070
+expect "timed out" bank_call visitor "$ledger_pod" 9090
+expect "timed out" bank_call prometheus "$ledger_pod" 7070
 [ "$(bank get networkpolicy rialto-direct-ledger -o 'jsonpath={.spec.ingress[*].ports[*].port}')" = "web 9090" ]
 bank delete networkpolicy default-deny >/dev/null
 step "an unreachable pod proves nothing, and a default-deny namespace gains no other open port"

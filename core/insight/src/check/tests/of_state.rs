@@ -116,8 +116,8 @@ fn open_direct_calls_are_a_warning_only_where_an_export_denies_them() {
     fixture.run("bootstrap 1 demo");
     fixture.run("put Cluster east {}");
     fixture.run("report east 1.1 service shop/till tcp:80 vip");
-    let policy = r#"{"targetRefs": [@till], "action": "ALLOW", "rules": []}"#;
-    fixture.run(&format!("put AccessPolicy shop/nobody {policy}"));
+    let policy = r#"{"targetRefs": [@till], "action": "ALLOW", "rules": [{}]}"#;
+    fixture.run(&format!("put AccessPolicy shop/callers {policy}"));
     assert!(check_group(&fixture, "direct calls").contains("- not closed"));
     fixture.run(r#"put ServiceExport shop/till {"directAccess": "Deny"}"#);
     let shown = check_group(&fixture, "direct calls");
