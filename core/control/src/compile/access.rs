@@ -37,6 +37,12 @@ pub(super) fn compile(state: &State, service: &ServiceName) -> Option<AccessEntr
     (!entry.policies.is_empty() || !entry.requirements.is_empty()).then_some(entry)
 }
 
+/// Whether an enforced ALLOW policy selects the service.
+pub fn has_allow_policy(state: &State, service: &ServiceName) -> bool {
+    let policies = compile(state, service).map(|entry| entry.policies).unwrap_or_default();
+    policies.iter().any(|policy| policy.action == AccessAction::Allow)
+}
+
 /// A policy, and the differing versions of it that clusters state. `None` is a version that does
 /// not apply to the service.
 fn enforced_versions<'a>(
