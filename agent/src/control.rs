@@ -262,8 +262,9 @@ fn start_edges(
         kube.start_edge(tasks, config, agent, report, (table_sender, finding_sender));
     } else if let Some(edge) = config.edge.clone() {
         let ages = StateFile::new(&config.data_folder, "route-ages");
+        let services = outputs.services.subscribe();
         let files =
-            EdgeFiles { config: edge, report, tables: table_sender, findings: finding_sender };
+            EdgeFiles { config: edge, services, tables: table_sender, findings: finding_sender };
         spawn(tasks, "the reader of Gateways", files.run(ages));
     }
     let (connected, streams) = watch::channel(ConnectedEdges::new());

@@ -14,6 +14,7 @@ use std::time::Instant;
 
 use crate::edge::backend_tls::TlsUpdate;
 use crate::limits;
+use rialto_routing::edge::PortsByService;
 use rialto_types::backend_tls::TlsTable;
 use rialto_types::edge::CertificateFiles;
 use rialto_types::error::Chain;
@@ -53,6 +54,8 @@ pub(crate) struct Outputs {
     /// The virtual IPs that the platform assigned to imported services; `None` until the registry
     /// is read.
     pub(crate) virtual_ips: watch::Sender<Option<VirtualIps>>,
+    /// For Gateways in files. Unlike the report, it does not wait for the BackendTLSPolicies.
+    pub(crate) services: watch::Sender<Option<PortsByService>>,
     /// Running gateways whose address is unknown.
     pub(crate) unaddressed: watch::Sender<Vec<InstanceId>>,
     /// Whether the platform still sends connections to gateways that are being stopped.
@@ -193,6 +196,10 @@ impl EventLoop {
         self.added_findings = external.add_to(&mut registry);
         let tls = self.inputs.tls.borrow_and_update().clone();
         self.added_findings.extend(tls.findings(&registry));
+        if !self.outputs.services.is_closed() {
+            let services = registry.services.keys().map(|it| (it.clone(), registry.ports_of(it)));
+            send_if_changed(&self.outputs.services, Some(Arc::new(services.collect())));
+        }
         let Some(policies) = tls.policies else { return };
         let client_certificate = self.client_certificate.clone();
         registry.tls =

@@ -332,6 +332,9 @@ impl TableSubscriber {
         table.mark_changed();
         let mut beat = HeartbeatTimer::default();
         loop {
+            // An edge that has a local table gets its routes even while the agent can make none.
+            let has_table = self.sent.table.is_some()
+                || (self.sent.initial_position > (0, 0) && table.borrow().is_none());
             let reply = tokio::select! {
                 message = self.incoming.message() => {
                     beat.record_activity();
@@ -352,7 +355,7 @@ impl TableSubscriber {
                 },
                 // After the local table, so that the first routes have their endpoints.
                 message = self.edge.next(self.sent.format.unwrap_or_default()),
-                    if self.sent.table.is_some() => Some(message),
+                    if has_table => Some(message),
                 due = beat.next() => match due {
                     HeartbeatTick::TimedOut => return "heartbeat timeout",
                     HeartbeatTick::Send => Some(ToPart::Heartbeat(self.heartbeat())),

@@ -23,8 +23,8 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
 use rialto_routing::choose::CallError;
 use rialto_routing::edge::{
-    ClientLimiter, Destination, EdgeConnection, EdgeRouter, ListenerFaults, RouteLoss,
-    dead_backends, missing_imports,
+    ClientLimiter, Destination, EdgeConnection, EdgeRouter, ListenerFaults, RequestDecision,
+    RouteLoss, dead_backends, is_vital_import, missing_imports,
 };
 use rialto_routing::failure::refusal::Rejection;
 use rialto_types::edge::{BackendTarget, EdgeListener, EdgeSettings, EdgeTable, ListenerProtocol};
@@ -54,7 +54,7 @@ pub(crate) use accept::FRONTEND;
 use certificates::CertificateStore;
 pub use config::{EdgeConfig, EdgeTunnelConfig};
 pub(crate) use control::{EdgeControl, EdgeUpdate, explain, reload_certificates};
-use handshakes::{ClientChain, Handshakes};
+use handshakes::{ClientChain, HandshakeFailures, Handshakes};
 
 /// What the workers of an edge share. It outlives every table.
 #[derive(Debug)]
@@ -66,6 +66,7 @@ pub(crate) struct EdgeState {
     pub(crate) addresses: Vec<IpAddr>,
     pub(crate) handshake_time_max: Duration,
     pub(crate) certificates: CertificateStore,
+    handshake_failures: HandshakeFailures,
     limiter: Mutex<ClientLimiter>,
     is_stopping: AtomicBool,
     /// The last failure of each authorizer, and its time.
@@ -115,6 +116,7 @@ impl EdgeState {
             addresses: config.addresses.clone(),
             handshake_time_max: config.handshake_time_max,
             certificates: CertificateStore::default(),
+            handshake_failures: HandshakeFailures::default(),
             limiter: Mutex::default(),
             is_stopping: AtomicBool::new(false),
             connections: Family::default(),
@@ -255,12 +257,15 @@ impl EdgeView {
                  cluster does not import",
                 table.gateway
             );
-            Finding::new("edge routes", FindingLevel::Warning, text)
+            let is_vital = is_vital_import(table, service, port);
+            let level = if is_vital { FindingLevel::Failed } else { FindingLevel::Warning };
+            Finding::new("edge routes", level, text)
                 .with_fix("export the service with that port, or correct the route's `backendRefs`")
         };
         let missing = missing_imports(snapshot, table).into_iter().take(limits::EDGE_FINDINGS_MAX);
         let certificates = self.state.certificates.findings(identity::now());
         let owner = FindingOwner::Namespace(table.gateway.namespace.clone());
+        let certificates = certificates.into_iter().chain(self.state.handshake_failures.finding());
         let findings = unbound.chain(certificates).chain(missing.map(finding));
         let findings = findings.chain(self.state.authorizer_findings());
         let dead = dead_backends(local, table).into_iter().take(limits::EDGE_FINDINGS_MAX);
@@ -311,6 +316,19 @@ impl EdgeView {
             return Ok(());
         }
         self.state.limiter.lock().admit_request(self.settings(), address, Instant::now())
+    }
+
+    /// Like [`Self::admit_request`], for the limits that depend on the listener and route.
+    fn admit_routed(
+        &self,
+        decision: &RequestDecision<'_>,
+        address: IpAddr,
+    ) -> Result<(), Duration> {
+        let rules = self.router.client_rules(decision);
+        if !rules.clone().any(|(_, it)| it.limits_rate()) {
+            return Ok(());
+        }
+        self.state.limiter.lock().admit_routed(rules, address, Instant::now())
     }
 }
 

@@ -229,6 +229,9 @@ pub(crate) const AUTHORIZER_TIME_MAX: Duration = Duration::from_secs(5);
 pub(crate) const AUTHORIZER_RESPONSE_BYTES_MAX: usize = 256 * 1024;
 /// How long `rialto check` names an authorizer after its last failure.
 pub(crate) const AUTHORIZER_FINDING_TIME: Duration = Duration::from_secs(60);
+/// How long `rialto check` names a refused client certificate. Any client can cause the log line,
+/// so it is written only once in this time.
+pub(crate) const HANDSHAKE_FINDING_TIME: Duration = Duration::from_secs(600);
 /// The largest `tunnel.outageMax`. Waiting flows hold their memory and their permits.
 pub(crate) const OUTAGE_CONFIGURED_MAX: Duration = Duration::from_secs(600);
 /// A connection that has been idle for this long is left out of metrics and reports.

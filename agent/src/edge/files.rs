@@ -9,18 +9,16 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use rialto_routing::edge::{self, CaBundles, EdgeCompilation, EdgeInputs};
+use rialto_routing::edge::{self, CaBundles, EdgeCompilation, EdgeInputs, PortsByService};
 use rialto_types::edge::RouteKey;
 use rialto_types::error::Chain;
 use rialto_types::finding::{Finding, FindingLevel, FindingOwner};
-use rialto_types::report::ClusterReport;
 use rialto_wire::identity;
 use rialto_wire::identity::foreign::clean_bundle;
 use tokio::sync::watch;
 
 use super::findings::{publish_findings, status_findings};
-use super::{EdgeTables, certificate_files, local_services, publish_tables};
-use crate::aggregate::VersionedReport;
+use super::{EdgeTables, certificate_files, publish_tables};
 use crate::config::EdgeFilesConfig;
 use crate::discovery::store::StateFile;
 use crate::limits;
@@ -36,21 +34,21 @@ use document::{FileObject, FileObjects};
 #[derive(Debug)]
 pub(crate) struct EdgeFiles {
     pub(crate) config: EdgeFilesConfig,
-    pub(crate) report: watch::Receiver<Option<VersionedReport>>,
+    pub(crate) services: watch::Receiver<Option<PortsByService>>,
     pub(crate) tables: watch::Sender<Option<EdgeTables>>,
     /// Files have no status, so problems go to `rialto check` and the log.
     pub(crate) findings: watch::Sender<Vec<Finding>>,
 }
 
 impl EdgeFiles {
-    /// Runs until the report's sender is dropped.
+    /// Runs until the sender of the services is dropped.
     pub(crate) async fn run(mut self, ages_file: StateFile) {
         let mut saved: RouteAges = ages_file.load().unwrap_or_default();
         let mut directory = Directory { ages: saved.clone(), ..Directory::default() };
         loop {
             let is_changed = directory.refresh(self.config.objects.clone()).await;
-            let Ok(has_new_report) = self.report.has_changed() else { return };
-            if is_changed || has_new_report {
+            let Ok(has_new_services) = self.services.has_changed() else { return };
+            if is_changed || has_new_services {
                 self.publish(&mut directory);
                 if directory.ages != saved && ages_file.save(directory.ages.clone()).await {
                     saved = directory.ages.clone();
@@ -62,16 +60,16 @@ impl EdgeFiles {
 
     fn publish(&mut self, directory: &mut Directory) {
         let mut findings: Vec<Finding> = directory.errors().map(file_finding).collect();
-        let report = self.report.borrow_and_update().clone();
+        let services = self.services.borrow_and_update().clone();
         let may_publish = findings.is_empty() || self.tables.borrow().is_some();
-        if let Some(report) = report.filter(|_| may_publish) {
-            let (mut inputs, skipped) = directory.inputs(&report.report, &self.config.certificates);
+        if let Some(services) = services.filter(|_| may_publish) {
+            let (mut inputs, skipped) = directory.inputs(services, &self.config.certificates);
             findings.extend(skipped.iter().map(file_finding));
-            directory.ages.assign(&mut inputs.routes, identity::now());
+            directory.ages.assign(&mut inputs, identity::now());
             inputs.served_settings = super::served_settings(&self.tables);
             let compilation = edge::compile(&inputs);
             findings.extend(status_findings(&compilation));
-            findings.extend(unattached_routes(&inputs, &compilation));
+            findings.extend(unattached_objects(&inputs, &compilation));
             publish_tables(&compilation, &self.tables);
         }
         publish_findings(findings, &self.findings);
@@ -149,8 +147,8 @@ impl Directory {
     }
 
     /// The inputs of compilation, and the objects that are left out.
-    fn inputs(&self, report: &ClusterReport, certificates: &Path) -> (EdgeInputs, Vec<String>) {
-        let mut inputs = EdgeInputs { services: local_services(report), ..EdgeInputs::default() };
+    fn inputs(&self, services: PortsByService, certificates: &Path) -> (EdgeInputs, Vec<String>) {
+        let mut inputs = EdgeInputs { services, ..EdgeInputs::default() };
         let mut seen = BTreeSet::new();
         let mut skipped = Vec::new();
         for (path, file) in &self.files {
@@ -163,6 +161,7 @@ impl Directory {
                     FileObject::Gateway(gateway) => {
                         inputs.gateways.push(Arc::unwrap_or_clone(gateway))
                     }
+                    FileObject::ListenerSet(set) => inputs.listener_sets.push((*set).clone()),
                     FileObject::Route(route) => inputs.routes.push(route),
                     FileObject::Grant(grant) => inputs.grants.push(grant),
                     FileObject::TlsPolicy(_) => {
@@ -181,7 +180,10 @@ impl Directory {
         // The files may be on another machine, so only the edge checks them.
         let secrets =
             inputs.gateways.iter().flat_map(|it| edge::permitted_secrets(it, &inputs.grants));
-        let secrets = secrets.map(|name| (name.clone(), certificate_files(certificates, &name)));
+        let of_sets = inputs.gateways.iter().flat_map(|it| edge::listener_set_secrets(it, &inputs));
+        let secrets = secrets
+            .chain(of_sets)
+            .map(|name| (name.clone(), certificate_files(certificates, &name)));
         let secrets = secrets.collect();
         (EdgeInputs { secrets, bundles: self.bundles(), ..inputs }, skipped)
     }
@@ -210,8 +212,8 @@ fn file_finding(error: impl Into<String>) -> Finding {
         .with_fix("correct the file; edges keep their last valid configuration until then")
 }
 
-/// In Kubernetes, such a route is another controller's.
-fn unattached_routes(inputs: &EdgeInputs, compilation: &EdgeCompilation) -> Vec<Finding> {
+/// In Kubernetes, such an object is another controller's.
+fn unattached_objects(inputs: &EdgeInputs, compilation: &EdgeCompilation) -> Vec<Finding> {
     let finding = |key: RouteKey| {
         let text = "none of its parents is a Gateway here";
         Finding::new(&key.to_string(), FindingLevel::Warning, text)
@@ -220,7 +222,13 @@ fn unattached_routes(inputs: &EdgeInputs, compilation: &EdgeCompilation) -> Vec<
     };
     let keys = inputs.routes.iter().map(|route| route.key());
     let unattached = keys.filter(|key| !compilation.routes.contains_key(key));
-    unattached.map(finding).collect()
+    let sets = inputs.listener_sets.iter();
+    let sets = sets.filter(|it| !compilation.gateways.contains_key(&it.gateway)).map(|it| {
+        let text = format!("there is no Gateway {} here; correct `spec.parentRef`", it.gateway);
+        Finding::new(&format!("ListenerSet {}", it.meta.name), FindingLevel::Warning, text)
+            .with_owner(FindingOwner::Namespace(it.meta.name.namespace.clone()))
+    });
+    unattached.map(finding).chain(sets).collect()
 }
 
 #[cfg(test)]

@@ -23,17 +23,24 @@ pub(crate) fn status_findings(compilation: &EdgeCompilation) -> Vec<Finding> {
         let usable =
             served.iter().filter(|it| !it.protocol.terminates_tls() || !it.certificates.is_empty());
         let usable: BTreeSet<&str> = usable.map(|it| it.name.as_str()).collect();
-        let about = format!("Gateway {name}");
-        findings.extend(problem(&about, name, &compiled.status.conditions, !usable.is_empty()));
-        for listener in &compiled.status.listeners {
-            let about = format!("{about}, listener {}", listener.name);
-            let is_served = usable.contains(listener.name.as_str());
-            findings.extend(problem(&about, name, &listener.conditions, is_served));
+        let sets = compiled.listener_sets.iter();
+        let sets = sets.map(|(set, status)| ("ListenerSet", set, format!("{set}/"), status));
+        let own = ("Gateway", name, String::new(), &compiled.status);
+        for (kind, name, prefix, status) in [own].into_iter().chain(sets) {
+            let about = format!("{kind} {name}");
+            let is_served = usable.iter().any(|it| it.starts_with(&prefix));
+            findings.extend(problem(&about, name, &status.conditions, is_served));
+            for listener in &status.listeners {
+                let about = format!("{about}, listener {}", listener.name);
+                let is_served = usable.contains(format!("{prefix}{}", listener.name).as_str());
+                findings.extend(problem(&about, name, &listener.conditions, is_served));
+            }
         }
     }
     for (key, parents) in &compilation.routes {
         let mut conditions = parents.iter().flat_map(|parent| &parent.conditions);
-        let is_served = conditions.any(|it| it.kind == ConditionKind::Accepted && it.is_true);
+        let is_served = conditions.any(|it| it.kind == ConditionKind::Accepted && it.is_true)
+            && !compilation.failing_routes.contains(key);
         findings.extend(
             parents.iter().filter_map(|it| problem(key, &key.name, &it.conditions, is_served)),
         );
@@ -49,7 +56,7 @@ pub(crate) fn problem(
 ) -> Option<Finding> {
     let Condition { reason, message, .. } = conditions.iter().find(|it| match it.kind {
         ConditionKind::Accepted | ConditionKind::ResolvedRefs => !it.is_true,
-        ConditionKind::Conflicted => it.is_true,
+        ConditionKind::Conflicted | ConditionKind::PartiallyInvalid => it.is_true,
         ConditionKind::Programmed
         | ConditionKind::OverlappingTLSConfig
         | ConditionKind::InsecureFrontendValidationMode => false,

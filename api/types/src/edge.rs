@@ -10,6 +10,7 @@
 mod explain;
 mod external_auth;
 mod gateway;
+mod listener_set;
 mod object;
 mod route;
 mod settings;
@@ -22,13 +23,18 @@ pub use gateway::{
     Infrastructure, LabelRequirement, LabelSelector, Listener, ListenerTls, NamespacesFrom,
     RouteGroupKind, SelectorOperator, TlsMode, ValidationMode,
 };
+pub use listener_set::ListenerSet;
 pub use object::{
     GATEWAY_GROUP, GrantFrom, GrantTo, MULTICLUSTER_GROUP, ObjectMeta, ObjectName, ObjectRef,
     ReferenceGrant,
 };
 pub(crate) use object::{is_default, parse_field};
-pub use route::{EdgeBackendRef, EdgeRoute, EdgeRouteRule, GatewayParentRef, RouteKey, RouteKind};
-pub use settings::{ANNOTATION_PREFIX, ClientRules, EdgeSettings, ListenerSettings, SettingError};
+pub use route::{
+    EdgeBackendRef, EdgeRoute, EdgeRouteRule, GatewayParentRef, RouteKey, RouteKind, RuleFault,
+};
+pub use settings::{
+    ANNOTATION_PREFIX, ClientRules, EdgeSettings, ListenerSettings, RequestRate, SettingError,
+};
 pub use status::{
     Condition, ConditionKind, GatewayStatus, ListenerStatus, Reason, RouteParentStatus,
 };

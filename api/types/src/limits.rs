@@ -41,6 +41,8 @@ pub const ROUTE_PARENTS_MAX: usize = 32;
 pub const ROUTE_HOSTNAMES_MAX: usize = 16;
 /// Listeners of one Gateway (Gateway API: 64).
 pub const EDGE_LISTENERS_MAX: usize = 64;
+/// Listeners of one Gateway with all its ListenerSets. Each is compared with all earlier ones.
+pub const EDGE_MERGED_LISTENERS_MAX: usize = 1_024;
 /// Hostnames of one route at an edge (Gateway API: 1,024 for a TLSRoute, 16 for others).
 pub const EDGE_HOSTNAMES_MAX: usize = 1_024;
 /// Ranges of an edge's trusted proxies. They are searched in order; a CDN publishes a few hundred.

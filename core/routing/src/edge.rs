@@ -23,7 +23,8 @@ mod view;
 pub use backend_tls::TlsPolicies;
 pub use client::{client_address, trusts_forwarded_headers};
 pub use compile::{
-    CompiledGateway, EdgeCompilation, EdgeCompiler, RouteStatuses, compile, permitted_secrets,
+    CompiledGateway, EdgeCompilation, EdgeCompiler, RouteStatuses, compile, listener_set_secrets,
+    permitted_secrets,
 };
 pub use explain::{ListenerFaults, explain};
 pub use inputs::{CaBundles, EdgeInputs, PortsByService, SecretError};
@@ -33,7 +34,9 @@ pub use router::{
     Destination, EdgeAction, EdgeConnection, EdgeRouter, RequestDecision, RouteLoss,
     http_error_code,
 };
-pub use view::{dead_backends, health_failure, local_view, missing_imports, snapshot_view};
+pub use view::{
+    dead_backends, health_failure, is_vital_import, local_view, missing_imports, snapshot_view,
+};
 
 #[cfg(test)]
 mod tests;

@@ -5,10 +5,12 @@ use std::fmt;
 use std::rc::Rc;
 
 use rialto_types::id::Timestamp;
-use rialto_types::resource::policy::{ClaimMatch, JwtProvider};
+use rialto_types::resource::policy::{ClaimHeader, ClaimMatch, JwtProvider};
+use rialto_types::resource::route::{HeaderField, HeaderModifier};
 use serde_json::Value;
 
 use crate::limits;
+use crate::normalize::is_same_header;
 use crate::oidc::{self, Claims};
 
 /// Why a call has no valid token of a provider. If several providers reject a token, the client is
@@ -130,6 +132,26 @@ pub fn header_value(claims: &Claims, name: &str) -> Option<String> {
     let claim = oidc::find(claims, name).filter(|claim| !claim.is_null())?;
     let text = claim.as_str().map_or_else(|| claim.to_string(), str::to_owned);
     (!text.contains(char::is_control) && text.trim() == text).then_some(text)
+}
+
+/// Demands a token that every provider accepts, and returns the headers for its claims. The first
+/// provider that names a header decides it, so a route cannot replace its Gateway's.
+pub fn require_all(
+    providers: &[&JwtProvider],
+    token: &dyn VerifiedClaims,
+) -> Result<HeaderModifier, TokenError> {
+    let mut headers = HeaderModifier::default();
+    for provider in providers {
+        let claims = token.claims(provider)?;
+        for ClaimHeader { claim, header } in &provider.claims_to_headers {
+            if !headers.remove.iter().any(|it| is_same_header(it.as_bytes(), header)) {
+                let field = |value| HeaderField { name: header.clone(), value };
+                headers.remove.push(header.clone());
+                headers.set.extend(header_value(&claims, claim).map(field));
+            }
+        }
+    }
+    Ok(headers)
 }
 
 /// Checks issuer, audience and validity period of a token whose signature is verified.

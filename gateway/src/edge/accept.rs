@@ -109,6 +109,7 @@ async fn accept(
             let config = config.ok_or(Refused("no_certificate"))?;
             let tls = SocketTls::accept(config, &client.stream, budget).await.map_err(|error| {
                 tracing::debug!(client = %peer, %error, "TLS handshake failed");
+                state.handshake_failures.record(port, &error);
                 Refused(TLS_HANDSHAKE)
             })?;
             accepted.chain = ClientChain::new(tls.peer_certificates());

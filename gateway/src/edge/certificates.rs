@@ -291,7 +291,9 @@ impl FileLabel {
 }
 
 fn key_of(listener: &EdgeListener) -> (u16, String) {
-    (listener.port, listener.hostname.clone())
+    // A ListenerSet that takes a hostname over must not get the previous owner's certificate.
+    let (set, _) = listener.name.rsplit_once('/').unwrap_or_default();
+    (listener.port, format!("{set}/{}", listener.hostname))
 }
 
 fn files_of(table: &EdgeTable) -> BTreeSet<&CertificateFiles> {

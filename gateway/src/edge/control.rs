@@ -68,6 +68,9 @@ impl EdgeControl {
         prepare: impl FnOnce(&Arc<Snapshot>) -> Runtime,
     ) -> Result<(), Stopping> {
         let mut documents = self.documents.lock().await;
+        if let EdgeUpdate::Routes(table) = &update {
+            keys.add_frontend(table.providers());
+        }
         self.store(update, &mut documents).await?;
         let EdgeDocuments { snapshot, local, routes, snapshot_view, local_view } = &mut *documents;
         let Some(routes) = routes else { return Ok(()) };

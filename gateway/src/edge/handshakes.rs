@@ -4,13 +4,18 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Instant;
 
+use parking_lot::Mutex;
 use rialto_types::edge::{ClientValidation, EdgeListener, EdgeTable};
+use rialto_types::finding::{Finding, FindingLevel};
 use rialto_wire::identity::crypto;
 use rialto_wire::identity::foreign::ClientVerifier;
 use rustls::ServerConfig;
 use rustls::pki_types::CertificateDer;
 use rustls::server::ResolvesServerCertUsingSni;
+
+use crate::limits;
 
 /// Each set of demands has its own sessions and ticket keys, so that a client cannot resume its way
 /// from one listener into a stricter one.
@@ -95,5 +100,28 @@ impl ClientChain {
             description: verifier.describe(&self.certificates).map(Rc::from),
         };
         verdict.get_or_insert_with(verify).description.clone()
+    }
+}
+
+/// The port and time of a recent refusal of an X.509 version 1 certificate. OpenSSL accepts such a
+/// certificate, so its owner cannot see what is wrong.
+#[derive(Debug, Default)]
+pub(super) struct HandshakeFailures(Mutex<Option<(u16, Instant)>>);
+
+impl HandshakeFailures {
+    pub(super) fn record(&self, port: u16, error: &std::io::Error) {
+        // rustls has no variant for this error of webpki.
+        if error.to_string().contains("UnsupportedCertVersion") && self.finding().is_none() {
+            tracing::warn!(port, "refused a client certificate of X.509 version 1");
+            *self.0.lock() = Some((port, Instant::now()));
+        }
+    }
+
+    pub(super) fn finding(&self) -> Option<Finding> {
+        let (port, _) =
+            self.0.lock().filter(|(_, at)| at.elapsed() < limits::HANDSHAKE_FINDING_TIME)?;
+        let text = format!("an edge refused a certificate of X.509 version 1 on port {port}");
+        let fix = "issue it again with an extension, such as `extendedKeyUsage=clientAuth`";
+        Some(Finding::new("client certificates", FindingLevel::Warning, text).with_fix(fix))
     }
 }

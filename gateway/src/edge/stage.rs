@@ -63,10 +63,13 @@ impl Stage for EdgeClient {
         let connection = EdgeConnection { client: Some(address), ..self.connection() };
         let decision =
             view.router.route_request(connection, host, http, rand::random()).map_err(refused)?;
+        view.admit_routed(&decision, address).map_err(rate_limited)?;
+        view.router.providers(&decision).for_each(|it| request.require_token(it));
         request.body_bytes_max = view.router.body_bytes_max(&decision);
         let RequestDecision { listener, rule, filters, rule_filters, timeout, action, guards } =
             decision;
-        request.authorization = guards.authorizer.as_deref().map(|it| authorization(it, head));
+        request.authorization =
+            guards.authorizer.as_deref().map(|it| authorization(it, request.head));
         // The port's protocol may have changed since the client connected.
         if listener.protocol.is_tls() != self.is_tls {
             return Err(refused(CallError::new(Code::Misdirected, "open a new connection")));
@@ -105,7 +108,9 @@ impl Stage for EdgeClient {
         let backend = Destination { service, port };
         let router = &EdgeView::of(tables).router;
         let connection = EdgeConnection { client: Some(address), ..self.connection() };
-        if !router.has_passed_guards(connection, host, http, request.authorization.is_some()) {
+        let was_asked = request.authorization.is_some();
+        if !router.has_passed_guards(connection, host, http, was_asked, |it| request.has_token(it))
+        {
             return Err(revocation(RouteLoss::Withdrawn));
         }
         let protocol = if self.is_tls { ListenerProtocol::Https } else { ListenerProtocol::Http };
@@ -210,7 +215,7 @@ fn error_response(error: CallError) -> LocalResponse {
 }
 
 fn rate_limited(wait: Duration) -> RequestAbort {
-    let text = "this address sends too many requests";
+    let text = "the request exceeds a rate limit of the edge";
     let rejection = Rejection::new(Code::LimitReached, "client_rate", text);
     RequestAbort::Local(Rejection { retry_after: Some(wait), ..rejection }.into())
 }

@@ -23,6 +23,7 @@ use rialto_gateway_http::head::RequestHead;
 use rialto_routing::admission::RateLimitCharge;
 use rialto_routing::choose::{self, HttpRequest, RouteFilters};
 use rialto_routing::failure::retry::{Retries, RetryKind};
+use rialto_types::resource::policy::JwtProvider;
 
 use rialto_types::id::{EndpointName, ServiceName};
 use rialto_types::resource::route::{HeaderModifier, HttpRetry, Scheme};
@@ -46,6 +47,7 @@ mod fallback;
 mod mirror;
 mod route;
 mod side_request;
+mod token;
 
 use attempt::OutboundRequest;
 pub(crate) use attempt::RequestAbort;
@@ -131,6 +133,8 @@ pub(crate) struct Request<'a> {
     /// Whom to ask after the first stage.
     pub(crate) authorization: Option<Rc<Authorization<'a>>>,
     pub(crate) body_bytes_max: Option<u64>,
+    /// The first stage demands a token that all of these accept.
+    providers: Vec<&'a JwtProvider>,
     pub(crate) received: &'a RequestHead,
     /// The head after all edits so far. Policies evaluate it, because the service gets it.
     pub(crate) head: &'a RequestHead,
@@ -173,6 +177,7 @@ impl<'a> Request<'a> {
             side: None,
             authorization: None,
             body_bytes_max: None,
+            providers: Vec::new(),
             received: head,
             head,
             next_version: versions,
@@ -236,6 +241,9 @@ impl<'a> Request<'a> {
         let Self { http, first, .. } = *self;
         let checked = http.shared.tables.snapshots.count();
         let mut step = first.map_or(Ok(()), |stage| stage.on_request(self, flow));
+        if step.is_ok() && !self.providers.is_empty() {
+            step = Box::pin(self.verify_token(flow)).await;
+        }
         if step.is_ok() && (self.authorization.is_some() || self.body_bytes_max.is_some()) {
             step = Box::pin(self.pass_guards(flow, io)).await;
         }
@@ -272,8 +280,8 @@ impl<'a> Request<'a> {
         let request = http_request(self.matched, &self.matched_headers);
         let draw = rand::random();
         // Boxed, because few routes have sessions.
-        let session =
-            route.and_then(|it| it.session(&request, identity::now(), draw).map(Box::new));
+        let session = route.and_then(|it| it.session(&request, identity::now(), draw));
+        let session = session.map(|it| Box::new(it.with_scheme(downstream.listener.unzip().0)));
         let mut options = RequestOptions::new(head, http.limits.get());
         options.keep_alive &= !http.shared.flows.is_draining();
         options.may_upgrade &= self.side.is_none();

@@ -35,6 +35,8 @@ pub(crate) struct KeyStore {
     entries: RwLock<BTreeMap<String, KeyEntry>>,
     /// The entries that the policies of each namespace name.
     users: RwLock<BTreeMap<Namespace, BTreeSet<String>>>,
+    /// The same for a frontend's table.
+    frontend_users: RwLock<BTreeMap<Namespace, BTreeSet<String>>>,
 }
 
 #[derive(Debug)]
@@ -101,7 +103,8 @@ impl KeyStore {
         metrics: Arc<Metrics>,
     ) -> Self {
         let fetcher = KeyFetcher { config, directory, metrics, last_version: AtomicU64::new(0) };
-        Self { fetcher: Arc::new(fetcher), entries: RwLock::default(), users: RwLock::default() }
+        let (entries, users, frontend_users) = Default::default();
+        Self { fetcher: Arc::new(fetcher), entries, users, frontend_users }
     }
 
     /// Adds a snapshot's providers, before the workers get it. Keys are fetched at once only for
@@ -111,19 +114,36 @@ impl KeyStore {
         for (service, provider) in providers(snapshot) {
             let name = source_name(provider);
             users.entry(service.namespace.clone()).or_default().insert(name.to_owned());
-            let source = self.source(provider).unwrap_or_else(|| {
-                let entry = self.fetcher.start(provider);
-                let source = Arc::clone(&entry.source);
-                self.entries.write().insert(name.to_owned(), entry);
-                source
-            });
+            let source = self.source_or_start(provider);
             let exported = snapshot.services.get(service);
             let is_local = exported.is_some_and(|entry| entry.clusters.contains_key(cluster));
-            if is_local && source.state.borrow().fetched.is_none() {
-                source.wanted.iter().for_each(Notify::notify_one);
+            if is_local {
+                source.prefetch();
             }
         }
         *self.users.write() = users;
+    }
+
+    /// Adds the providers of a frontend's table, before the workers get it.
+    pub(crate) fn add_frontend<'a>(
+        &self,
+        providers: impl Iterator<Item = (Namespace, &'a JwtProvider)>,
+    ) {
+        let mut users: BTreeMap<Namespace, BTreeSet<String>> = BTreeMap::new();
+        for (namespace, provider) in providers {
+            users.entry(namespace).or_default().insert(source_name(provider).to_owned());
+            self.source_or_start(provider).prefetch();
+        }
+        *self.frontend_users.write() = users;
+    }
+
+    fn source_or_start(&self, provider: &JwtProvider) -> Arc<KeySource> {
+        self.source(provider).unwrap_or_else(|| {
+            let entry = self.fetcher.start(provider);
+            let source = Arc::clone(&entry.source);
+            self.entries.write().insert(source_name(provider).to_owned(), entry);
+            source
+        })
     }
 
     /// Forgets the providers that a snapshot no longer has, after the workers have got it.
@@ -131,7 +151,9 @@ impl KeyStore {
         if self.entries.read().is_empty() {
             return;
         }
-        let used: BTreeSet<&str> = providers(snapshot).map(|(_, it)| source_name(it)).collect();
+        let of_frontend = self.frontend_users.read().clone();
+        let mut used: BTreeSet<&str> = providers(snapshot).map(|(_, it)| source_name(it)).collect();
+        used.extend(of_frontend.values().flatten().map(String::as_str));
         let mut unused = Vec::new();
         self.entries.write().retain(|name, _| {
             let is_used = used.contains(name.as_str());
@@ -155,7 +177,7 @@ impl KeyStore {
     pub(crate) fn findings(&self) -> Vec<Finding> {
         let entries = self.entries.read();
         let mut findings = Vec::new();
-        for (namespace, names) in self.users.read().iter() {
+        for (namespace, names) in self.users.read().iter().chain(&*self.frontend_users.read()) {
             let found = names.iter().filter_map(|name| entries.get(name)?.source.finding());
             let owned = found.map(|it| it.with_owner(FindingOwner::Namespace(namespace.clone())));
             findings.extend(owned.enumerate());
@@ -180,6 +202,12 @@ fn source_name(provider: &JwtProvider) -> &str {
 }
 
 impl KeySource {
+    fn prefetch(&self) {
+        if self.state.borrow().fetched.is_none() {
+            self.wanted.iter().for_each(Notify::notify_one);
+        }
+    }
+
     /// The version of the keys, and the keys.
     pub(super) fn current(&self) -> (u64, Option<Arc<KeySet>>) {
         let state = self.state.borrow();
@@ -193,8 +221,8 @@ impl KeySource {
             Some(keys) if !keys.is_empty() => (FindingLevel::Warning, "the last keys stay in use"),
             Some(_) | None => (FindingLevel::Failed, "all its tokens are rejected"),
         };
-        let fix = "check `spec.jwt` of the AccessPolicy, the issuer, and `jwks` in the gateway's \
-                   configuration";
+        let fix = "check `jwt` of the AccessPolicy or edge, the issuer, and `jwks` in the \
+                   gateway's configuration";
         Some(Finding::new("JWT keys", level, format!("{problem}; {effect}")).with_fix(fix))
     }
 }

@@ -1,10 +1,10 @@
-//! When the agent first read each route. Files have no creation time, and the older route wins
-//! every conflict. Pure.
+//! When the agent first read each route and ListenerSet. Files have no creation time, and the older
+//! object wins every conflict. Pure.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use rialto_types::edge::EdgeRoute;
+use rialto_routing::edge::EdgeInputs;
 use rialto_types::id::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -22,19 +22,23 @@ struct RouteAge {
 }
 
 impl RouteAges {
-    /// Sets the creation time of each route.
-    pub(super) fn assign(&mut self, routes: &mut [Arc<EdgeRoute>], now: Timestamp) {
+    /// Sets the creation time of each route and ListenerSet.
+    pub(super) fn assign(&mut self, inputs: &mut EdgeInputs, now: Timestamp) {
         self.0.retain(|_, age| {
             age.absent_since.get_or_insert(now).age(now) <= limits::EDGE_ROUTE_ABSENCE_MAX
         });
         // A new route is the youngest even if the clock was set back.
         let later = self.0.values().map(|age| age.created_at.unix_ms + 1);
         let created_at = Timestamp::from_unix_ms(later.fold(now.unix_ms, u64::max));
-        for route in routes {
+        let routes =
+            inputs.routes.iter_mut().map(|it| (it.key().to_string(), &mut Arc::make_mut(it).meta));
+        let sets = inputs.listener_sets.iter_mut();
+        let sets = sets.map(|it| (format!("ListenerSet {}", it.meta.name), &mut it.meta));
+        for (title, meta) in routes.chain(sets) {
             let new = RouteAge { created_at, absent_since: None };
-            let age = self.0.entry(route.key().to_string()).or_insert(new);
+            let age = self.0.entry(title).or_insert(new);
             age.absent_since = None;
-            Arc::make_mut(route).meta.created_at = age.created_at;
+            meta.created_at = age.created_at;
         }
     }
 }

@@ -22,7 +22,7 @@ pub(crate) async fn run(path: PathBuf, sender: watch::Sender<TlsUpdate>) {
             let fix = if is_known {
                 "correct the file; its last valid policies stay in use"
             } else {
-                "correct the file; until then, no change reaches gateways or edges"
+                "correct the file; until then, gateways and edges keep their last endpoints"
             };
             let finding = |error: &String| {
                 Finding::new("BackendTLSPolicies", FindingLevel::Failed, error.clone())

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use rialto_types::backend_tls::BackendTlsPolicy;
-use rialto_types::edge::{EdgeRoute, Gateway, ObjectMeta, ObjectName, ReferenceGrant, RouteKind};
+use rialto_types::edge::{
+    EdgeRoute, Gateway, ListenerSet, ObjectMeta, ObjectName, ReferenceGrant, RouteKind,
+};
 use rialto_types::id::{self, Namespace, Timestamp};
 use rialto_types::resource::validate::FieldError;
 use rialto_types::text;
@@ -21,6 +23,7 @@ pub(super) type FileObjects = BTreeMap<String, FileObject>;
 #[derive(Debug, Clone)]
 pub(super) enum FileObject {
     Gateway(Arc<Gateway>),
+    ListenerSet(Arc<ListenerSet>),
     Route(Arc<EdgeRoute>),
     Grant(ReferenceGrant),
     TlsPolicy(Arc<BackendTlsPolicy>),
@@ -46,7 +49,7 @@ pub(super) enum Error {
 pub(super) enum ObjectError {
     #[error(
         "`kind`: expected Gateway, HTTPRoute, GRPCRoute, TLSRoute, TCPRoute, UDPRoute, \
-         ReferenceGrant, BackendTLSPolicy, Namespace or ConfigMap"
+         ListenerSet, ReferenceGrant, BackendTLSPolicy, Namespace or ConfigMap"
     )]
     Kind,
     #[error("{}", UNUSABLE_NAME)]
@@ -157,6 +160,11 @@ fn parse_spec(kind: &str, meta: ObjectMeta, spec: &Value) -> Result<FileObject, 
 
         return Ok(FileObject::TlsPolicy(Arc::new(policy)));
     }
+    if kind == ListenerSet::KIND {
+        let set = ListenerSet::parse(meta, spec)?;
+        set.listeners.as_ref().map_err(Clone::clone)?;
+        return Ok(FileObject::ListenerSet(Arc::new(set)));
+    }
     if kind == "Gateway" {
         gateway_name(&meta.name).ok_or(ObjectError::GatewayName)?;
         let gateway = Gateway::parse(meta, spec);
@@ -165,6 +173,8 @@ fn parse_spec(kind: &str, meta: ObjectMeta, spec: &Value) -> Result<FileObject, 
     }
     let kind = RouteKind::from_name(kind).ok_or(ObjectError::Kind)?;
     let route = EdgeRoute::parse(kind, meta, spec);
-    route.rules.as_ref().map_err(Clone::clone)?;
+    if let Some(error) = route.rules.as_ref().err().or(route.faults().next()) {
+        return Err(error.clone().into());
+    }
     Ok(FileObject::Route(Arc::new(route)))
 }

@@ -110,10 +110,9 @@ struct Machine {
 impl Machine {
     fn new() -> Self {
         let root = tempfile::tempdir().expect("a directory");
-        let report = Arc::new(ClusterReport::empty("east".parse().expect("a name")));
         let files = EdgeFiles {
             config: EdgeFilesConfig { objects: root.path().into(), certificates: "/tls".into() },
-            report: watch::channel(Some(VersionedReport { revision: 1, report })).1,
+            services: watch::channel(Some(Arc::default())).1,
             tables: watch::Sender::default(),
             findings: watch::Sender::default(),
         };

@@ -15,6 +15,7 @@ use crate::kubernetes::review::edge_object_name;
 pub(super) enum EdgeKind {
     GatewayClass,
     Gateway,
+    ListenerSet,
     ReferenceGrant,
     BackendTlsPolicy,
     Namespace,
@@ -43,6 +44,7 @@ impl EdgeKind {
         match self {
             Self::GatewayClass => ("GatewayClass", GATEWAY_API, "gatewayclasses"),
             Self::Gateway => ("Gateway", GATEWAY_API, "gateways"),
+            Self::ListenerSet => ("ListenerSet", GATEWAY_API, "listenersets"),
             Self::ReferenceGrant => ("ReferenceGrant", GATEWAY_API, "referencegrants"),
             Self::BackendTlsPolicy => ("BackendTLSPolicy", GATEWAY_API, "backendtlspolicies"),
             Self::Namespace => ("Namespace", "/api/v1", "namespaces"),
@@ -95,6 +97,7 @@ impl Source {
         let filter = match self.kind {
             EdgeKind::GatewayClass
             | EdgeKind::Gateway
+            | EdgeKind::ListenerSet
             | EdgeKind::ReferenceGrant
             | EdgeKind::BackendTlsPolicy
             | EdgeKind::Namespace => "",
@@ -111,10 +114,13 @@ impl Source {
             filter,
             may_be_missing: true,
             // A deleted namespace takes the agent's Role with it, and earlier charts grant no
-            // access to the other two.
+            // access to the others.
             may_be_forbidden: matches!(
                 self.kind,
-                EdgeKind::Secret | EdgeKind::PodDisruptionBudget | EdgeKind::BackendTlsPolicy
+                EdgeKind::Secret
+                    | EdgeKind::PodDisruptionBudget
+                    | EdgeKind::ListenerSet
+                    | EdgeKind::BackendTlsPolicy
             ),
             identify: EdgeObject::identify,
         }
@@ -189,6 +195,7 @@ impl EdgeCache {
         let cluster_wide = [
             EdgeKind::GatewayClass,
             EdgeKind::Gateway,
+            EdgeKind::ListenerSet,
             EdgeKind::ReferenceGrant,
             EdgeKind::Namespace,
             EdgeKind::ConfigMap,

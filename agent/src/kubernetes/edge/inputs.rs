@@ -6,7 +6,7 @@ use std::path::Path;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use rialto_routing::edge::{self, EdgeInputs, SecretError};
-use rialto_types::edge::{CertificateFiles, Gateway, ObjectName, ReferenceGrant};
+use rialto_types::edge::{CertificateFiles, Gateway, ListenerSet, ObjectName, ReferenceGrant};
 use rialto_types::finding::{Finding, FindingLevel, FindingOwner};
 use rialto_types::text::plain_pem;
 use rialto_wire::identity::host_cert;
@@ -44,27 +44,39 @@ pub(super) fn collect(cache: &EdgeCache) -> EdgeInputs {
     let grants: Vec<ReferenceGrant> =
         cache.all(EdgeKind::ReferenceGrant).filter_map(grant).collect();
     let gateways: Vec<Gateway> = own_gateways(cache).filter_map(parse_gateway).collect();
-    let mut secrets: BTreeMap<ObjectName, Result<CertificateFiles, SecretError>> = BTreeMap::new();
-    for gateway in &gateways {
-        for secret in edge::permitted_secrets(gateway, &grants) {
-            // A Secret that one Gateway can mount stays usable, whoever else refers to it.
-            if !matches!(secrets.get(&secret), Some(Ok(_))) {
-                let files = secret_files(cache, &secret, &gateway.meta.name);
-                secrets.extend(files.map(|files| (secret, files)));
-            }
-        }
-    }
+    let set = |it: &EdgeObject| ListenerSet::parse(it.meta()?, &it.spec).ok();
     let labels =
         |it: &EdgeObject| Some((it.metadata.name.parse().ok()?, it.metadata.labels.clone()));
     let data = |it: &EdgeObject| Some((it.name()?, it.data.clone()));
-    EdgeInputs {
+    let inputs = EdgeInputs {
         gateways,
         grants,
-        secrets,
+        listener_sets: cache.all(EdgeKind::ListenerSet).filter_map(set).collect(),
         namespaces: cache.all(EdgeKind::Namespace).filter_map(labels).collect(),
         config_maps: cache.all(EdgeKind::ConfigMap).filter_map(data).collect(),
         ..EdgeInputs::default()
+    };
+    let mut secrets: BTreeMap<ObjectName, Result<CertificateFiles, SecretError>> = BTreeMap::new();
+    for gateway in &inputs.gateways {
+        let name = &gateway.meta.name;
+        let own = edge::permitted_secrets(gateway, &inputs.grants);
+        for secret in own.union(&edge::listener_set_secrets(gateway, &inputs)) {
+            // A Secret that one Gateway can mount stays usable, whoever else refers to it.
+            if matches!(secrets.get(secret), Some(Ok(_))) {
+                continue;
+            }
+            let can_mount =
+                secret.namespace == name.namespace || cache.reads_secrets_of(&name.namespace);
+            // A ListenerSet's problem belongs in its own status, not in the Gateway's.
+            let files = if can_mount || own.contains(secret) {
+                secret_files(cache, secret, name)
+            } else {
+                Some(Err(not_copied(secret, name)))
+            };
+            secrets.extend(files.map(|files| (secret.clone(), files)));
+        }
     }
+    EdgeInputs { secrets, ..inputs }
 }
 
 /// The Gateways that are not compiled because of their names.

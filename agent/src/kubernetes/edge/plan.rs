@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use rialto_routing::edge::{self, EdgeCompilation, EdgeInputs};
+use rialto_routing::edge::{self, CompiledGateway, EdgeCompilation, EdgeInputs};
 use rialto_types::edge::{CertificateFiles, ObjectName, Reason};
 use rialto_types::edge::{Condition, ConditionKind, EdgeTable, Gateway, GatewayStatus};
 use rialto_types::id::{GatewayName, Timestamp};
@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::cache::{EdgeCache, EdgeKind, EdgeObject};
 use super::inputs::{is_own_class, not_copied, own_gateways};
 use super::manifest::{Manifests, PodContext, mounted_secrets};
-use super::status::{Workload, class_status, gateway_status, is_programmed};
+use super::status::{Workload, class_status, gateway_status, is_programmed, listener_set_status};
 use crate::edge::{UNUSABLE_NAME, gateway_name};
 
 /// For each Gateway, why one of its objects cannot be written.
@@ -54,8 +54,10 @@ pub(super) fn build(
             continue;
         };
         let mut failure = failures.get(&name).cloned();
+        let service = cache.owned(EdgeKind::Service, &name);
+        let may_run = service.is_some() || compiled.status.is_accepted();
         match (&gateway.spec, &compiled.table) {
-            (Ok(spec), Some(table)) if !table.listeners.is_empty() => {
+            (Ok(spec), Some(table)) if may_run && !table.listeners.is_empty() => {
                 let manifests = Manifests { name: &name, uid: &object.metadata.uid, spec };
                 let secrets = used_secrets(gateway, table, inputs);
                 let (objects, uncopied) = objects(cache, &manifests, table, &secrets, context);
@@ -68,7 +70,6 @@ pub(super) fn build(
             }
         }
         let deployment = cache.owned(EdgeKind::Deployment, &name);
-        let service = cache.owned(EdgeKind::Service, &name);
         let planned = plan.objects.get(&name).and_then(|objects| objects.last());
         let is_outdated = deployment.zip(planned).is_some_and(|(actual, (_, planned))| {
             // Scaling also changes the generation, so a stale status keeps the last verdict.
@@ -76,7 +77,9 @@ pub(super) fn build(
             (observed < actual.metadata.generation && !is_programmed(object))
                 || mounted_secrets(&actual.spec) != mounted_secrets(&planned["spec"])
         });
-        let workload = Workload { deployment, service, is_outdated, failure };
+        let attached_sets = compiled.listener_sets.values().filter(|it| it.is_accepted()).count();
+        let workload = Workload { deployment, service, is_outdated, failure, attached_sets };
+        plan.add_set_statuses(cache, compiled, &workload, now);
         let status = gateway_status(object, &compiled.status, &workload, now);
         plan.add_status(EdgeKind::Gateway, object, status);
     }
@@ -85,6 +88,20 @@ pub(super) fn build(
 }
 
 impl Plan {
+    fn add_set_statuses(
+        &mut self,
+        cache: &EdgeCache,
+        compiled: &CompiledGateway,
+        workload: &Workload<'_>,
+        now: Timestamp,
+    ) {
+        let kind = EdgeKind::ListenerSet;
+        for (ObjectName { namespace, name }, status) in &compiled.listener_sets {
+            let Some(set) = cache.get(kind, namespace.as_str(), name) else { continue };
+            self.add_status(kind, set, listener_set_status(set, status, workload, now));
+        }
+    }
+
     pub(super) fn add_status(
         &mut self,
         kind: EdgeKind,
@@ -119,7 +136,9 @@ fn used_secrets(gateway: &Gateway, table: &EdgeTable, inputs: &EdgeInputs) -> Ve
         let files = inputs.secrets.get(secret).and_then(|files| files.as_ref().ok());
         files.is_some_and(|files| used.contains(files))
     };
-    edge::permitted_secrets(gateway, &inputs.grants).into_iter().filter(is_used).collect()
+    let mut secrets = edge::permitted_secrets(gateway, &inputs.grants);
+    secrets.extend(edge::listener_set_secrets(gateway, inputs));
+    secrets.into_iter().filter(is_used).collect()
 }
 
 /// A Gateway's objects, and a Secret that the agent may not copy for it.

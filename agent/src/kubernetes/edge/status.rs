@@ -1,4 +1,4 @@
-//! Computes the statuses of GatewayClasses and Gateways. Pure.
+//! Computes the statuses of GatewayClasses, Gateways and ListenerSets. Pure.
 
 use rialto_types::edge::{Condition, ConditionKind, GatewayStatus, ListenerStatus, Reason};
 use rialto_types::id::Timestamp;
@@ -49,6 +49,7 @@ const FEATURES: &[&str] = &[
     "HTTPRouteResponseHeaderModification",
     "HTTPRouteRetry",
     "HTTPRouteSchemeRedirect",
+    "ListenerSet",
     "ReferenceGrant",
     "TCPRoute",
     "TLSRoute",
@@ -66,6 +67,7 @@ pub(super) struct Workload<'a> {
     pub(super) is_outdated: bool,
     /// Why one of its objects cannot be written.
     pub(super) failure: Option<String>,
+    pub(super) attached_sets: usize,
 }
 
 /// The merge patch for the class's status; `None` if nothing changes.
@@ -88,7 +90,29 @@ pub(super) fn gateway_status(
     workload: &Workload<'_>,
     now: Timestamp,
 ) -> Option<Value> {
-    let generation = gateway.metadata.generation;
+    let mut status = status_with_listeners(gateway, compiled, workload, now);
+    status["addresses"] = workload.service.map(addresses).unwrap_or_default().into();
+    status["attachedListenerSets"] = workload.attached_sets.into();
+    changed(gateway, status)
+}
+
+/// Like [`gateway_status`]; `workload` is that of the ListenerSet's Gateway.
+pub(super) fn listener_set_status(
+    set: &EdgeObject,
+    compiled: &GatewayStatus,
+    workload: &Workload<'_>,
+    now: Timestamp,
+) -> Option<Value> {
+    changed(set, status_with_listeners(set, compiled, workload, now))
+}
+
+fn status_with_listeners(
+    object: &EdgeObject,
+    compiled: &GatewayStatus,
+    workload: &Workload<'_>,
+    now: Timestamp,
+) -> Value {
+    let generation = object.metadata.generation;
     let addresses = workload.service.map(addresses).unwrap_or_default();
     let mut own = compiled.conditions.clone();
     let programmed = own.iter_mut().find(|it| it.kind == ConditionKind::Programmed && it.is_true);
@@ -97,7 +121,7 @@ pub(super) fn gateway_status(
     }
     let listener = |listener: &ListenerStatus| {
         let name = listener.name.as_str();
-        let before = items(&gateway.status["listeners"]).iter().find(|it| it["name"] == name);
+        let before = items(&object.status["listeners"]).iter().find(|it| it["name"] == name);
         json!({
             "name": name,
             "supportedKinds": listener.supported_kinds,
@@ -106,9 +130,8 @@ pub(super) fn gateway_status(
         })
     };
     let listeners: Vec<Value> = compiled.listeners.iter().map(listener).collect();
-    let conditions = conditions(&own, Some(&gateway.status), generation, now);
-    let status = json!({"conditions": conditions, "listeners": listeners, "addresses": addresses});
-    changed(gateway, status)
+    let conditions = conditions(&own, Some(&object.status), generation, now);
+    json!({"conditions": conditions, "listeners": listeners})
 }
 
 /// Whether the Gateway's status says that its current generation is served.
@@ -180,9 +203,12 @@ pub(super) fn conditions(
     replace_entries(current, is_own, merged.iter().map(|it| json!(it)))
 }
 
-/// Every field is a list, and another writer may have dropped an empty one.
+/// Every field is a list or a count. Another writer or an older CRD may have dropped an empty one.
 fn changed(object: &EdgeObject, status: Value) -> Option<Value> {
-    let is_same = |(name, list): (&String, &Value)| items(&object.status[name]) == items(list);
+    let is_same = |(name, new): (&String, &Value)| {
+        let old = &object.status[name];
+        items(old) == items(new) && old.as_u64().unwrap_or(0) == new.as_u64().unwrap_or(0)
+    };
     let is_written = status.as_object()?.iter().all(is_same);
     (!is_written).then_some(status)
 }

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use rialto_types::edge::{ANNOTATION_PREFIX, EdgeRoute, ObjectMeta, ObjectName, RouteKind};
+use rialto_types::edge::{
+    ANNOTATION_PREFIX, EdgeRoute, GatewayParentRef, ObjectMeta, ObjectName, RouteKind,
+};
 use rialto_types::id::{self, Namespace, ServiceName};
 use rialto_types::object::{self, Category, Document, Key, Kind, Metadata, Spec};
 use rialto_types::resource::route::{HttpMatch, HttpRule};
@@ -179,7 +181,7 @@ pub(crate) fn items(list: &Value) -> &[Value] {
 
 /// Gateway API's CRDs fill in the kind of every parent.
 pub(super) fn is_gateway(parent: &Value) -> bool {
-    parent["kind"] == "Gateway"
+    parent["kind"].as_str().is_some_and(GatewayParentRef::supports)
 }
 
 fn is_import(reference: &Value) -> bool {

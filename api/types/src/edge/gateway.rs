@@ -22,7 +22,7 @@ impl Gateway {
     /// Parses and validates a Gateway's `spec`.
     pub fn parse(meta: ObjectMeta, spec: &Value) -> Self {
         let spec = parse_field::<GatewaySpec>("spec", spec);
-        Self { meta, spec: spec.and_then(|spec| spec.check().map(|()| spec)) }
+        Self { meta, spec: spec.and_then(|spec| check_listeners(&spec.listeners).map(|()| spec)) }
     }
 }
 
@@ -39,23 +39,42 @@ pub struct GatewaySpec {
     pub infrastructure: Infrastructure,
     #[serde(default)]
     pub tls: GatewayTls,
-    /// Ignored: no ListenerSet attaches.
-    pub allowed_listeners: Option<Value>,
+    #[serde(default)]
+    allowed_listeners: AllowedListeners,
     /// Ignored: a route attaches only through `parentRefs`.
     pub default_scope: Option<String>,
 }
 
 impl GatewaySpec {
-    fn check(&self) -> Result<(), FieldError> {
-        check_count("spec.listeners", self.listeners.len(), 1, limits::EDGE_LISTENERS_MAX)?;
-        for (at, listener) in self.listeners.iter().enumerate() {
-            if self.listeners[..at].iter().any(|earlier| earlier.name == listener.name) {
-                let reason = format!("`{}` is the name of an earlier listener", listener.name);
-                return invalid(format!("spec.listeners[{at}].name"), reason);
-            }
-        }
-        Ok(())
+    /// The namespaces whose ListenerSets may attach; none by default.
+    pub fn listener_namespaces(&self) -> AllowedNamespaces {
+        let ListenerNamespaces { from, selector } = self.allowed_listeners.namespaces.clone();
+        AllowedNamespaces { from: from.unwrap_or(NamespacesFrom::None), selector }
     }
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+struct AllowedListeners {
+    namespaces: ListenerNamespaces,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+struct ListenerNamespaces {
+    from: Option<NamespacesFrom>,
+    selector: Option<LabelSelector>,
+}
+
+pub(super) fn check_listeners(listeners: &[Listener]) -> Result<(), FieldError> {
+    check_count("spec.listeners", listeners.len(), 1, limits::EDGE_LISTENERS_MAX)?;
+    for (at, listener) in listeners.iter().enumerate() {
+        if listeners[..at].iter().any(|earlier| earlier.name == listener.name) {
+            let reason = format!("`{}` is the name of an earlier listener", listener.name);
+            return invalid(format!("spec.listeners[{at}].name"), reason);
+        }
+    }
+    Ok(())
 }
 
 /// Client certificates: those that clients must present, and the one that backends get.
@@ -174,7 +193,7 @@ pub struct AllowedRoutes {
     pub kinds: Vec<RouteGroupKind>,
 }
 
-/// The namespaces whose routes may attach.
+/// The namespaces whose routes or ListenerSets may attach.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct AllowedNamespaces {

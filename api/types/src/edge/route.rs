@@ -11,7 +11,6 @@ use serde_json::{Value, json};
 use super::external_auth;
 use super::object::parse_field;
 use super::object::{GATEWAY_GROUP, MULTICLUSTER_GROUP, ObjectMeta, ObjectName, ObjectRef};
-use super::settings::{ANNOTATION_PREFIX, ClientRules};
 use crate::authorizer::AuthorizerOptions;
 use crate::id::Namespace;
 use crate::limits;
@@ -74,7 +73,7 @@ impl fmt::Display for RouteKey {
 pub struct EdgeRoute {
     pub kind: RouteKind,
     pub meta: ObjectMeta,
-    /// The parents that are Gateways, of any class.
+    /// The parents that are Gateways or ListenerSets, of any class.
     pub parents: Vec<GatewayParentRef>,
     /// In lower case. Empty means all hostnames.
     pub hostnames: Vec<String>,
@@ -82,7 +81,7 @@ pub struct EdgeRoute {
     pub rules: Result<Vec<EdgeRouteRule>, FieldError>,
 }
 
-/// A route's reference to a Gateway. It serializes to the `parentRef` of a status entry.
+/// A reference to a Gateway or ListenerSet. It serializes to the `parentRef` of a status entry.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct GatewayParentRef {
@@ -108,8 +107,13 @@ fn parent_kind() -> String {
 }
 
 impl GatewayParentRef {
-    /// The referenced Gateway, for a route in `namespace`.
-    pub fn gateway(&self, namespace: &Namespace) -> ObjectName {
+    /// Whether an edge's route may have a parent of this kind.
+    pub fn supports(kind: &str) -> bool {
+        matches!(kind, "Gateway" | "ListenerSet")
+    }
+
+    /// The referenced object, for a reference from `namespace`.
+    pub fn target(&self, namespace: &Namespace) -> ObjectName {
         let namespace = self.namespace.as_ref().unwrap_or(namespace).clone();
         ObjectName { namespace, name: self.name.clone() }
     }
@@ -127,6 +131,15 @@ pub struct EdgeRouteRule {
     /// The error is a filter that is invalid or unknown, such as `ExtensionRef`. It must not be
     /// skipped, so the rule's requests fail (Gateway API, HTTPRouteFilter).
     pub authorizer: Result<Option<(ObjectRef, AuthorizerOptions)>, FieldError>,
+    pub fault: Option<RuleFault>,
+}
+
+/// Why a rule is invalid.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RuleFault {
+    pub error: FieldError,
+    /// Whether its matches are valid. Their requests then fail, and reach no wider rule.
+    pub has_matches: bool,
 }
 
 /// A backend of any kind that gets a share of a rule's traffic.
@@ -144,7 +157,9 @@ impl EdgeRoute {
         let parents = items(spec, "parentRefs").iter();
         let parents = parents
             .filter_map(|parent| GatewayParentRef::deserialize(parent).ok())
-            .filter(|parent| parent.group == GATEWAY_GROUP && parent.kind == "Gateway")
+            .filter(|parent| {
+                parent.group == GATEWAY_GROUP && GatewayParentRef::supports(&parent.kind)
+            })
             .collect();
         let (hostnames, rules) = match parse_hostnames(kind, spec) {
             Ok(hostnames) => (hostnames, parse_rules(kind, spec)),
@@ -153,14 +168,9 @@ impl EdgeRoute {
         Self { kind, meta, parents, hostnames, rules }
     }
 
-    /// The rules in the route's annotations.
-    pub fn client_rules(&self) -> Result<ClientRules, FieldError> {
-        let mut rules = ClientRules::default();
-        for (key, value) in &self.meta.annotations {
-            let Some(name) = key.strip_prefix(ANNOTATION_PREFIX) else { continue };
-            rules.set(name, value.trim()).or_else(|error| invalid(key, error.to_string()))?;
-        }
-        Ok(rules)
+    /// Why rules of a route that has valid ones too are not served.
+    pub fn faults(&self) -> impl Iterator<Item = &FieldError> {
+        self.rules.iter().flatten().flat_map(|rule| &rule.fault).map(|fault| &fault.error)
     }
 
     /// The route's kind and name.
@@ -205,6 +215,50 @@ fn parse_rules(kind: RouteKind, spec: &Value) -> Result<Vec<EdgeRouteRule>, Fiel
     if rules.is_empty() && kind.is_http() {
         rules.push(json!({}));
     }
+    if kind.is_http() && rules.len() <= limits::ROUTE_RULES_MAX {
+        parse_valid_rules(kind, rules)
+    } else {
+        parse_all_rules(kind, rules)
+    }
+}
+
+/// Reduces each invalid rule to its matches, or else to nothing. Fails if no valid rule remains.
+fn parse_valid_rules(
+    kind: RouteKind,
+    mut written: Vec<Value>,
+) -> Result<Vec<EdgeRouteRule>, FieldError> {
+    let mut rules = written.clone();
+    let mut faults: Vec<Option<RuleFault>> = vec![None; rules.len()];
+    loop {
+        let error = match parse_all_rules(kind, rules.clone()) {
+            Ok(parsed) => {
+                let marked = parsed.into_iter().zip(faults);
+                return Ok(marked.map(|(rule, fault)| EdgeRouteRule { fault, ..rule }).collect());
+            }
+            Err(error) => error,
+        };
+        let is_named = |at: &usize| error.field.starts_with(&format!("spec.rules[{at}]"));
+        let Some(at) = (0..rules.len()).find(is_named) else { return Err(error) };
+        let has_matches = faults[at].is_none();
+        let matches = if has_matches { rules[at].get("matches") } else { None };
+        rules[at] = matches.map_or_else(|| json!({}), |it| json!({ "matches": it }));
+        let before = faults[at].replace(RuleFault { error: error.clone(), has_matches });
+        let is_stuck = before.is_some_and(|it| !it.has_matches || is_protective(&mut written[at]));
+        if is_stuck || faults.iter().all(Option::is_some) {
+            return Err(error);
+        }
+    }
+}
+
+/// Whether a rule may exist to keep requests from the route's other rules.
+fn is_protective(rule: &mut Value) -> bool {
+    items(rule, "backendRefs").is_empty() || !take_external_filters(rule).is_empty()
+}
+
+fn parse_all_rules(
+    kind: RouteKind,
+    mut rules: Vec<Value>,
+) -> Result<Vec<EdgeRouteRule>, FieldError> {
     let mut parsed = Vec::new();
     for (at, rule) in rules.iter_mut().enumerate() {
         parsed.push(take_references(kind, &format!("spec.rules[{at}]"), rule)?);
@@ -272,7 +326,7 @@ fn take_references(
         mirrors.push(parse_field(&field, target)?);
         *target = placeholder();
     }
-    Ok(EdgeRouteRule { http: HttpRule::default(), backends, mirrors, authorizer })
+    Ok(EdgeRouteRule { http: HttpRule::default(), backends, mirrors, authorizer, fault: None })
 }
 
 /// Takes the filters that refer to other objects out of a rule or backend.

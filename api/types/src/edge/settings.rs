@@ -3,13 +3,16 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::num::{NonZeroU32, NonZeroU64};
+use std::sync::Arc;
 
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
-use super::object::is_default;
+use super::object::{ObjectMeta, is_default, parse_field};
 use crate::limits;
+use crate::resource::policy::JwtProvider;
 use crate::resource::route::is_normalized_path;
+use crate::resource::validate::{FieldError, invalid};
 
 /// A Gateway's annotation is this prefix and a setting's name.
 pub const ANNOTATION_PREFIX: &str = "edge.rialto.dev/";
@@ -46,6 +49,8 @@ pub struct ListenerSettings {
     pub clients: ClientRules,
     pub proxy_protocol: Option<bool>,
     pub requires_tls13: Option<bool>,
+    /// For a ListenerSet's listener: the Gateway's listener whose rules apply to it too.
+    pub inherits: Option<String>,
 }
 
 /// What a Gateway, a listener or a route demands of clients. A client must satisfy all three.
@@ -56,6 +61,23 @@ pub struct ClientRules {
     pub allowed: Vec<IpNet>,
     pub denied: Vec<IpNet>,
     pub max_body_bytes: Option<NonZeroU64>,
+    /// Of all clients together.
+    pub rate: RequestRate,
+    /// A Gateway's own is in [`EdgeSettings`], where earlier releases read it.
+    pub rate_per_address: RequestRate,
+    /// Each request needs a valid token of this provider.
+    pub jwt: Option<Arc<JwtProvider>>,
+    /// Admits nobody, because a setting that may be a restriction is invalid.
+    pub is_closed: bool,
+}
+
+/// A rate limit; the default limits nothing.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+pub struct RequestRate {
+    pub per_second: Option<NonZeroU32>,
+    /// The requests of one second by default.
+    pub burst: Option<NonZeroU32>,
 }
 
 /// What is wrong with a setting, or with several together.
@@ -66,10 +88,10 @@ pub enum SettingError {
     #[error("has {0} ranges, at most {1} are allowed")]
     TooManyRanges(usize, usize),
     #[error(
-        "is not a setting: expected `proxy-protocol`, `trusted-proxies`, `trusted-hops`, \
-         `max-connections-per-address`, `requests-per-second-per-address`, \
-         `request-burst-per-address`, `health-path`, `min-tls-version`, `allowed-clients`, \
-         `denied-clients` or `max-body-size`; only the last three apply to a route"
+        "is not a setting here: expected `allowed-clients`, `denied-clients`, `max-body-size`, \
+         `jwt`, `requests-per-second[-per-address]` or `request-burst[-per-address]`; on a Gateway \
+         also `proxy-protocol`, `trusted-proxies`, `trusted-hops`, `max-connections-per-address`, \
+         `health-path` or `min-tls-version`"
     )]
     Unknown,
     #[error(
@@ -77,6 +99,10 @@ pub enum SettingError {
          address; list the addresses of your load balancers"
     )]
     NoTrustedProxies,
+    #[error("is not JSON; write an object with the fields of an AccessPolicy's `spec.jwt`")]
+    JwtSyntax,
+    #[error(transparent)]
+    Jwt(#[from] FieldError),
     #[error("the Gateway has no listener `{0}`; correct or remove the settings that end in `.{0}`")]
     NoListener(String),
     #[error("the listeners of port {0} differ in `proxy-protocol`; set it for all of them")]
@@ -93,7 +119,7 @@ impl EdgeSettings {
             return self.listeners.entry(listener.into()).or_default().set(name, value);
         }
         let expected = |what: &str| unexpected(value, what);
-        let count = || value.parse().map(NonZeroU32::new).map_err(|_| expected("a whole number"));
+        let count = || parse_count(value);
         match name {
             "proxy-protocol" => self.proxy_protocol = parse_switch(value)?,
             "min-tls-version" => self.requires_tls13 = is_tls13(value)?,
@@ -122,8 +148,13 @@ impl EdgeSettings {
         Ok(())
     }
 
-    /// Checks the settings that depend on each other.
-    pub fn check(&self) -> Result<(), SettingError> {
+    /// Checks that each burst of the Gateway itself has a rate.
+    pub fn check_rates(&self) -> Result<(), SettingError> {
+        ClientRules { rate_per_address: self.rate_per_address(), ..self.clients.clone() }.check()
+    }
+
+    /// Checks the settings by which the edge finds a client's address.
+    pub fn check_proxies(&self) -> Result<(), SettingError> {
         let has_proxy = self.proxy_protocol
             || self.listeners.values().any(|it| it.proxy_protocol == Some(true))
             || self.trusted_hops > 0;
@@ -132,10 +163,6 @@ impl EdgeSettings {
             Err(SettingError::NoTrustedProxies)
         } else if !has_proxy && !self.trusted_proxies.is_empty() {
             alone("trusted-proxies", "`proxy-protocol` or `trusted-hops`")
-        } else if self.request_burst_per_address.is_some()
-            && self.requests_per_second_per_address.is_none()
-        {
-            alone("request-burst-per-address", "`requests-per-second-per-address`")
         } else {
             Ok(())
         }
@@ -149,9 +176,23 @@ impl EdgeSettings {
         self.listeners.get(listener).and_then(|it| it.requires_tls13).unwrap_or(self.requires_tls13)
     }
 
-    /// The Gateway's rules, and the listener's.
-    pub fn client_rules(&self, listener: &str) -> impl Iterator<Item = &ClientRules> {
-        [&self.clients].into_iter().chain(self.listeners.get(listener).map(|it| &it.clients))
+    /// The Gateway's own limit, which applies before a request is routed.
+    pub fn rate_per_address(&self) -> RequestRate {
+        RequestRate {
+            per_second: self.requests_per_second_per_address,
+            burst: self.request_burst_per_address,
+        }
+    }
+
+    /// The rules that apply on a listener, each with its listener's name; empty for the Gateway's.
+    pub fn client_rules<'a>(
+        &'a self,
+        listener: &str,
+    ) -> impl Iterator<Item = (&'a str, &'a ClientRules)> + Clone + use<'a> {
+        let own = self.listeners.get_key_value(listener);
+        let inherited = own.and_then(|(_, it)| self.listeners.get_key_value(it.inherits.as_ref()?));
+        let named = inherited.into_iter().chain(own).map(|(name, it)| (name.as_str(), &it.clients));
+        [("", &self.clients)].into_iter().chain(named)
     }
 
     /// Whether `address` is one of the trusted proxies.
@@ -173,7 +214,39 @@ impl ListenerSettings {
 }
 
 impl ClientRules {
-    pub(super) fn set(&mut self, name: &str, value: &str) -> Result<(), SettingError> {
+    /// The rules in the annotations of a route or ListenerSet.
+    pub fn from_annotations(meta: &ObjectMeta) -> Result<Self, FieldError> {
+        let mut rules = Self::default();
+        for (key, value) in &meta.annotations {
+            let Some(name) = key.strip_prefix(ANNOTATION_PREFIX) else { continue };
+            rules.set(name, value.trim()).or_else(|error| invalid(key, error.to_string()))?;
+        }
+        rules.check().or_else(|error| invalid("metadata.annotations", error.to_string()))?;
+        Ok(rules)
+    }
+
+    /// Checks that each burst has a rate.
+    pub fn check(&self) -> Result<(), SettingError> {
+        for (rate, setting, needs) in [
+            (self.rate, "request-burst", "`requests-per-second`"),
+            (
+                self.rate_per_address,
+                "request-burst-per-address",
+                "`requests-per-second-per-address`",
+            ),
+        ] {
+            if rate.burst.is_some() && rate.per_second.is_none() {
+                return Err(SettingError::Alone { setting, needs });
+            }
+        }
+        Ok(())
+    }
+
+    pub fn limits_rate(&self) -> bool {
+        self.rate.per_second.or(self.rate_per_address.per_second).is_some()
+    }
+
+    fn set(&mut self, name: &str, value: &str) -> Result<(), SettingError> {
         let ranges = || parse_ranges(value, limits::EDGE_CLIENT_RANGES_MAX);
         match name {
             "allowed-clients" => {
@@ -186,6 +259,18 @@ impl ClientRules {
                 let bytes =
                     parse_size(value).ok_or_else(|| unexpected(value, "a size such as `10Mi`"));
                 self.max_body_bytes = NonZeroU64::new(bytes?);
+            }
+            "requests-per-second" => self.rate.per_second = parse_count(value)?,
+            "request-burst" => self.rate.burst = parse_count(value)?,
+            "requests-per-second-per-address" => {
+                self.rate_per_address.per_second = parse_count(value)?
+            }
+            "request-burst-per-address" => self.rate_per_address.burst = parse_count(value)?,
+            "jwt" => {
+                let json = serde_json::from_str(value).map_err(|_| SettingError::JwtSyntax)?;
+                let provider: JwtProvider = parse_field("jwt", &json)?;
+                provider.check("jwt")?;
+                self.jwt = Some(Arc::new(provider));
             }
             _ => return Err(SettingError::Unknown),
         }
@@ -202,6 +287,10 @@ const A_RANGE: &str = "an address or a range such as `10.0.0.0/8`";
 
 fn unexpected(value: &str, expected: &str) -> SettingError {
     SettingError::Value { value: value.into(), expected: expected.into() }
+}
+
+fn parse_count(value: &str) -> Result<Option<NonZeroU32>, SettingError> {
+    value.parse().map(NonZeroU32::new).map_err(|_| unexpected(value, "a whole number"))
 }
 
 fn parse_switch(value: &str) -> Result<bool, SettingError> {

@@ -57,6 +57,7 @@ spelled!(
         Conflicted,
         OverlappingTLSConfig,
         InsecureFrontendValidationMode,
+        PartiallyInvalid,
     }
 );
 
@@ -93,16 +94,25 @@ spelled!(
         InvalidCACertificateRef,
         InvalidClientCertificateRef,
         NoValidCACertificate,
+        NotAllowed,
+        ParentNotAccepted,
+        TooManyListeners,
     }
 );
 
-/// The status of a Gateway, without its addresses.
+/// The status of a ListenerSet, or of a Gateway without its addresses.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct GatewayStatus {
     /// `Programmed` is true if there is a table to serve. Whoever runs the edge sets it to false
     /// while no process serves that table.
     pub conditions: Vec<Condition>,
     pub listeners: Vec<ListenerStatus>,
+}
+
+impl GatewayStatus {
+    pub fn is_accepted(&self) -> bool {
+        self.conditions.iter().any(|it| it.kind == ConditionKind::Accepted && it.is_true)
+    }
 }
 
 /// The status of one listener.

@@ -11,7 +11,8 @@ use super::object::{ObjectName, is_default};
 use super::settings::{ClientRules, EdgeSettings};
 use crate::authorizer::AuthorizerOptions;
 use crate::format::Format;
-use crate::id::ServiceName;
+use crate::id::{Namespace, ServiceName};
+use crate::resource::policy::JwtProvider;
 use crate::resource::route::{Fraction, HttpFilter};
 use crate::resource::service::{ServicePort, Transport};
 use crate::snapshot::RouteRule;
@@ -62,6 +63,21 @@ impl EdgeTable {
         self
     }
 
+    /// The providers whose tokens are demanded, each with the namespace that names it.
+    pub fn providers(&self) -> impl Iterator<Item = (Namespace, &JwtProvider)> {
+        let own = self.settings.clients.jwt.as_deref().map(|jwt| (None, jwt));
+        let of_listeners = self.settings.listeners.iter().filter_map(|(name, it)| {
+            let jwt = it.clients.jwt.as_deref()?;
+            Some((name.split_once('/').and_then(|(namespace, _)| namespace.parse().ok()), jwt))
+        });
+        let of_rules = self
+            .rules
+            .iter()
+            .filter_map(|it| it.guards.clients.jwt.as_deref().map(|jwt| (it.namespace(), jwt)));
+        let all = own.into_iter().chain(of_listeners).chain(of_rules);
+        all.map(|(owner, jwt)| (owner.unwrap_or_else(|| self.gateway.namespace.clone()), jwt))
+    }
+
     /// For each rule, its index in `before` if the two tables share it.
     pub fn shared_rules(&self, before: &Self) -> Vec<Option<usize>> {
         let indexes: BTreeMap<*const EdgeRule, usize> =
@@ -105,6 +121,7 @@ impl EdgeChange {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct EdgeListener {
+    /// `NAMESPACE/SET/NAME` for a ListenerSet's listener.
     pub name: String,
     /// The port that clients dial.
     pub port: u16,
@@ -203,6 +220,18 @@ pub struct Authorizer {
 }
 
 impl EdgeRule {
+    /// The route's namespace. A rule's source is `KIND NAMESPACE/NAME rule NUMBER`.
+    pub fn namespace(&self) -> Option<Namespace> {
+        self.rule.source.split([' ', '/']).nth(1)?.parse().ok()
+    }
+
+    /// Whether the rule forwards calls, and all of them to or through a target that `is_broken`.
+    pub fn always_fails(&self, is_broken: impl Fn(&BackendTarget) -> bool) -> bool {
+        let mut used = self.backends.iter().filter(|it| it.weight > 0).peekable();
+        (used.peek().is_some() && used.all(|it| is_broken(&it.target)))
+            || self.guards.authorizer.as_ref().is_some_and(|it| is_broken(&it.target))
+    }
+
     /// The services without which the rule's calls fail.
     pub fn needed_targets(&self) -> impl Iterator<Item = &BackendTarget> {
         let backends = self.backends.iter().filter(|it| it.weight > 0).map(|it| &it.target);

@@ -84,7 +84,9 @@ fn settings_that_are_invalid_or_have_no_effect_are_rejected() {
         ("healthpath", "/healthz"),
     ] {
         let mut settings = EdgeSettings::default();
-        let result = settings.set(name, value).and_then(|()| settings.check());
+        let result = settings
+            .set(name, value)
+            .and_then(|()| settings.check_proxies().and(settings.check_rates()));
         let result = result.map_err(|error| error.to_string());
         assert!(result.is_err(), "{name}: {value}");
     }

@@ -9,7 +9,9 @@
 use std::time::Duration;
 
 use rialto_types::id::{ClusterName, ServiceName, Timestamp};
-use rialto_types::resource::route::{HeaderField, HeaderModifier, SessionKind, SessionPersistence};
+use rialto_types::resource::route::{
+    HeaderField, HeaderModifier, Scheme, SessionKind, SessionPersistence,
+};
 use rialto_types::snapshot::{RouteRule, SessionSecret, WeightedBackend};
 
 use super::HttpRequest;
@@ -28,6 +30,7 @@ pub struct StickySession<'a> {
     /// The token that the client sent, if it is valid.
     received: Option<SessionToken>,
     now_s: u64,
+    is_secure: bool,
 }
 
 /// The backend, cluster and endpoint that served a request.
@@ -57,7 +60,12 @@ impl<'a> StickySession<'a> {
         if config.idle_timeout.is_some() {
             token.last_used_s = now_s;
         }
-        Some(Self { rule, config, token, received, now_s })
+        Some(Self { rule, config, token, received, now_s, is_secure: false })
+    }
+
+    /// `scheme` is what an edge's client has used. A cookie from HTTPS never returns in plain text.
+    pub fn with_scheme(self, scheme: Option<Scheme>) -> Self {
+        Self { is_secure: scheme == Some(Scheme::Https), ..self }
     }
 
     /// The draw for `choose`, by which it finds this session's token among the request's headers.
@@ -97,7 +105,8 @@ impl<'a> StickySession<'a> {
                 let left_s = lifetime.map(|lifetime| lifetime.saturating_sub(age).as_secs());
                 let max_age =
                     left_s.map(|left_s| format!("; Max-Age={left_s}")).unwrap_or_default();
-                let value = format!("{name}={token}; Path=/{max_age}; HttpOnly");
+                let secure = if self.is_secure { "; Secure" } else { "" };
+                let value = format!("{name}={token}; Path=/{max_age}; HttpOnly{secure}");
                 response.add.push(HeaderField { name: "set-cookie".into(), value });
             }
             SessionKind::Header => {

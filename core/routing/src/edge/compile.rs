@@ -7,17 +7,20 @@ mod attach;
 mod backends;
 mod claims;
 mod grants;
+mod listener_sets;
 mod listeners;
 mod settings;
 mod table;
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 
 use rialto_types::edge::{
-    CertificateFiles, Condition, ConditionKind, EdgeRoute, EdgeSettings, EdgeTable, Gateway,
-    GatewayStatus, ObjectName, Reason, ReferenceGrant, RouteKey, RouteKind, RouteParentStatus,
+    BackendTarget, CertificateFiles, Condition, ConditionKind, EdgeRoute, EdgeSettings, EdgeTable,
+    Gateway, GatewayParentRef, GatewayStatus, ListenerSet, ListenerStatus, ObjectName, Reason,
+    ReferenceGrant, RouteKey, RouteKind, RouteParentStatus,
 };
 use rialto_types::map::Map;
 
@@ -25,13 +28,17 @@ use super::inputs::{EdgeInputs, PortsByService};
 use attach::{Attachment, Attachments, Candidate};
 use backends::ResolvedRoute;
 use grants::Grants;
-use listeners::CheckedListener;
+use listener_sets::MergedSet;
+pub use listener_sets::listener_set_secrets;
+use listeners::{CheckedListener, ListenerOwner};
 
 /// The tables and statuses of one cluster's Gateways.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct EdgeCompilation {
     pub gateways: BTreeMap<ObjectName, CompiledGateway>,
     pub routes: RouteStatuses,
+    /// The routes none of whose rules can forward a call.
+    pub failing_routes: BTreeSet<RouteKey>,
 }
 
 /// One status for each parent that is among the Gateways; other routes have no entry.
@@ -43,6 +50,8 @@ pub struct CompiledGateway {
     /// running edge then keeps its table.
     pub table: Option<EdgeTable>,
     pub status: GatewayStatus,
+    /// The ListenerSets that name the Gateway, allowed or not.
+    pub listener_sets: BTreeMap<ObjectName, GatewayStatus>,
 }
 
 /// Compiles all Gateways of a cluster.
@@ -62,6 +71,7 @@ pub struct EdgeCompiler {
     imports: Option<PortsByService>,
     grants: Vec<ReferenceGrant>,
     gateways: Vec<Gateway>,
+    listener_sets: Vec<ListenerSet>,
 }
 
 /// A route that has one of the Gateways as a parent.
@@ -77,19 +87,17 @@ impl EdgeCompiler {
         let mut reusable = self.take_reusable(inputs);
         let grants = Grants::new(&inputs.grants);
         let has_grpc = inputs.routes.iter().any(|route| route.kind == RouteKind::Grpc);
-        let mut drafts: BTreeMap<&ObjectName, Draft<'_>> = BTreeMap::new();
-        for gateway in &inputs.gateways {
-            let listeners = listeners::check(gateway, inputs, &grants);
-            let attachments = Attachments::new(listeners.len(), has_grpc);
-            let certificate = listeners::client_certificate(gateway, inputs, &grants);
-            drafts
-                .insert(&gateway.meta.name, Draft { gateway, listeners, attachments, certificate });
-        }
+        let drafts = inputs
+            .gateways
+            .iter()
+            .map(|it| (&it.meta.name, Draft::new(it, inputs, &grants, has_grpc)));
+        let mut drafts: BTreeMap<&ObjectName, Draft<'_>> = drafts.collect();
+        let sets = inputs.listener_sets.iter().map(|it| (&it.meta.name, &it.gateway)).collect();
         let mut oldest_first: Vec<&Arc<EdgeRoute>> = inputs.routes.iter().collect();
         oldest_first.sort_by(|a, b| compare_age(a, b));
         let mut changed = Vec::new();
         for route in oldest_first {
-            let attachments = attach(route, self.routes.len(), &mut drafts, inputs);
+            let attachments = attach(route, self.routes.len(), &sets, &mut drafts, inputs);
             if attachments.is_empty() {
                 continue;
             }
@@ -99,7 +107,7 @@ impl EdgeCompiler {
                 before.map_or_else(|| backends::resolve(route, inputs, &grants), |it| it.resolved);
             let compiled = CompiledRoute { resolved, attachments };
             if !is_unchanged {
-                changed.push((route.key(), compiled.statuses(&drafts)));
+                changed.push((route.key(), compiled.statuses(&sets, &drafts)));
             }
             self.routes.push(compiled);
         }
@@ -108,17 +116,31 @@ impl EdgeCompiler {
         }
         self.statuses.extend(changed);
         let routes: Vec<&ResolvedRoute> = self.routes.iter().map(|it| &it.resolved).collect();
-        let gateways = drafts.iter().map(|(&name, it)| (name.clone(), it.finish(inputs, &routes)));
-        EdgeCompilation { gateways: gateways.collect(), routes: self.statuses.clone() }
+        let gateways = drafts.iter().map(|(&name, it)| (name.clone(), it.finish(&routes)));
+        let is_invalid = |it: &BackendTarget| matches!(it, BackendTarget::Invalid { .. });
+        let failing =
+            routes.iter().filter(|it| it.rules.iter().all(|rule| rule.always_fails(is_invalid)));
+        let failing_routes = failing.map(|it| it.route.key()).collect();
+        EdgeCompilation {
+            gateways: gateways.collect(),
+            routes: self.statuses.clone(),
+            failing_routes,
+        }
     }
 
     /// The compiled routes by their address; none if anything that they refer to has changed.
     fn take_reusable(&mut self, inputs: &EdgeInputs) -> BTreeMap<*const EdgeRoute, CompiledRoute> {
-        let EdgeInputs { services, imports, grants, gateways, .. } = inputs;
+        let EdgeInputs { services, imports, grants, gateways, listener_sets, .. } = inputs;
         if (services, imports, grants, gateways)
             != (&self.services, &self.imports, &self.grants, &self.gateways)
+            || *listener_sets != self.listener_sets
         {
-            *self = Self { grants: grants.clone(), gateways: gateways.clone(), ..Self::default() };
+            *self = Self {
+                grants: grants.clone(),
+                gateways: gateways.clone(),
+                listener_sets: listener_sets.clone(),
+                ..Self::default()
+            };
         }
         // The next comparison is cheap if it finds the same allocation.
         (self.services, self.imports) = (services.clone(), imports.clone());
@@ -135,15 +157,28 @@ fn compare_age(a: &EdgeRoute, b: &EdgeRoute) -> Ordering {
     by_time.then_with(|| text(&a.meta.name).cmp(text(&b.meta.name))).then(a.kind.cmp(&b.kind))
 }
 
+/// The Gateway of each ListenerSet.
+type SetGateways<'a> = BTreeMap<&'a ObjectName, &'a ObjectName>;
+
+fn gateway_of(
+    parent: &GatewayParentRef,
+    route: &EdgeRoute,
+    sets: &SetGateways<'_>,
+) -> Option<ObjectName> {
+    let name = parent.target(&route.meta.name.namespace);
+    if parent.kind == ListenerSet::KIND { sets.get(&name).copied().cloned() } else { Some(name) }
+}
+
 /// Offers the route to each of its parents that is among the Gateways.
 fn attach(
     route: &EdgeRoute,
     index: usize,
+    sets: &SetGateways<'_>,
     drafts: &mut BTreeMap<&ObjectName, Draft<'_>>,
     inputs: &EdgeInputs,
 ) -> Vec<(usize, Attachment)> {
     let attached = route.parents.iter().enumerate().filter_map(|(at, parent)| {
-        let draft = drafts.get_mut(&parent.gateway(&route.meta.name.namespace))?;
+        let draft = drafts.get_mut(&gateway_of(parent, route, sets)?)?;
         let candidate = Candidate { index, route, parent };
         Some((at, draft.attachments.attach(candidate, &draft.listeners, inputs)))
     });
@@ -151,68 +186,109 @@ fn attach(
 }
 
 impl CompiledRoute {
-    fn statuses(&self, drafts: &BTreeMap<&ObjectName, Draft<'_>>) -> Vec<RouteParentStatus> {
+    fn statuses(
+        &self,
+        sets: &SetGateways<'_>,
+        drafts: &BTreeMap<&ObjectName, Draft<'_>>,
+    ) -> Vec<RouteParentStatus> {
         let route = &self.resolved.route;
         let status = |(at, attachment): &(usize, Attachment)| {
             let parent = &route.parents[*at];
-            let listeners = &drafts[&parent.gateway(&route.meta.name.namespace)].listeners;
+            let listeners = &drafts[&gateway_of(parent, route, sets)?].listeners;
             let mut conditions = vec![attachment.to_condition(route, parent, listeners)];
             conditions.extend(self.resolved.condition.clone());
-            RouteParentStatus { parent: parent.clone(), conditions }
+            let faults: Vec<String> = route.faults().map(ToString::to_string).collect();
+            if conditions[0].is_true && !faults.is_empty() {
+                // Gateway API prescribes the first two words.
+                let message = format!("Dropped Rule: {}", faults.join("; "));
+                let kind = ConditionKind::PartiallyInvalid;
+                conditions.push(Condition::met(kind, Reason::UnsupportedValue, message));
+            }
+            Some(RouteParentStatus { parent: parent.clone(), conditions })
         };
-        self.attachments.iter().map(status).collect()
+        self.attachments.iter().filter_map(status).collect()
     }
 }
 
-/// The Secrets that a Gateway's listeners name and may use. No other Secret needs to be read.
+/// The Secrets that a Gateway itself names and may use.
 pub fn permitted_secrets(gateway: &Gateway, grants: &[ReferenceGrant]) -> BTreeSet<ObjectName> {
     let grants = Grants::new(grants);
-    let namespace = &gateway.meta.name.namespace;
+    let owner = ListenerOwner::gateway(gateway);
     let listeners = gateway.spec.iter().flat_map(|spec| &spec.listeners);
     let for_backends = gateway.spec.iter().filter_map(|spec| spec.tls.client_certificate());
     let references = listeners.flat_map(listeners::certificate_refs).chain(for_backends);
-    references.filter_map(|it| listeners::permitted_secret(it, namespace, &grants).ok()).collect()
+    references.filter_map(|it| listeners::permitted_secret(it, owner, &grants).ok()).collect()
 }
 
 /// A Gateway while routes attach to it.
 struct Draft<'a> {
     gateway: &'a Gateway,
+    settings: Option<EdgeSettings>,
+    /// The `Accepted` condition, if the spec or a setting is invalid.
+    rejection: Option<Condition>,
+    /// The first `own_count` are the Gateway's, and the others those of `sets`.
     listeners: Vec<CheckedListener<'a>>,
+    own_count: usize,
+    sets: Vec<MergedSet<'a>>,
     attachments: Attachments,
     /// The one for backends.
     certificate: Option<Result<CertificateFiles, Condition>>,
 }
 
-impl Draft<'_> {
-    fn finish(&self, inputs: &EdgeInputs, routes: &[&ResolvedRoute]) -> CompiledGateway {
-        let settings = settings::resolve(self.gateway, inputs);
-        let listeners = self.listeners.iter().enumerate().map(|(at, listener)| {
-            listener.status(self.attachments.count(at), settings.as_ref().err())
-        });
-        let listeners = listeners.collect();
-        let (table, conditions) = match settings {
-            Ok(settings) => (Some(self.table(settings, routes)), self.conditions()),
-            Err(rejection) => {
-                // A misspelt setting must not keep a deleted route in service.
-                let served = inputs.served_settings.get(&self.gateway.meta.name);
-                let served = served.filter(|it| {
-                    rejection.reason == Reason::InvalidParameters
-                        && self
-                            .gateway
-                            .spec
-                            .iter()
-                            .all(|spec| settings::check_listeners(it, spec).is_ok())
-                });
-                let table = served.map(|settings| self.table(settings.clone(), routes));
-                let kept =
-                    if table.is_some() { "; the last valid settings stay in use" } else { "" };
-                let message = format!("{}{kept}", rejection.message);
-                let programmed =
-                    Condition::unmet(ConditionKind::Programmed, Reason::Invalid, message);
-                (table, vec![rejection, programmed])
+impl<'a> Draft<'a> {
+    fn new(
+        gateway: &'a Gateway,
+        inputs: &'a EdgeInputs,
+        grants: &Grants<'_>,
+        has_grpc: bool,
+    ) -> Self {
+        let (mut settings, rejection) = settings::resolve(gateway, inputs);
+        let mut listeners = listeners::check(gateway, inputs, grants);
+        let own_count = listeners.len();
+        let mut unserved = EdgeSettings::default();
+        let merged = settings.as_mut().unwrap_or(&mut unserved);
+        let sets = listener_sets::merge(gateway, inputs, grants, &mut listeners, merged);
+        let attachments = Attachments::new(listeners.len(), has_grpc);
+        let certificate = listeners::client_certificate(gateway, inputs, grants);
+        Self { gateway, settings, rejection, listeners, own_count, sets, attachments, certificate }
+    }
+
+    fn finish(&self, routes: &[&ResolvedRoute]) -> CompiledGateway {
+        let conditions = match &self.rejection {
+            None => self.conditions(),
+            Some(rejection) => {
+                let programmed = Condition::unmet(
+                    ConditionKind::Programmed,
+                    Reason::Invalid,
+                    &rejection.message,
+                );
+                vec![rejection.clone(), programmed]
             }
         };
-        CompiledGateway { table, status: GatewayStatus { conditions, listeners } }
+        let listeners = self.listener_statuses(0..self.own_count, self.rejection.as_ref());
+        let sets =
+            self.sets.iter().map(|(set, it)| (set.meta.name.clone(), self.set_status(it.clone())));
+        CompiledGateway {
+            table: self.settings.clone().map(|settings| self.table(settings, routes)),
+            status: GatewayStatus { conditions, listeners },
+            listener_sets: sets.collect(),
+        }
+    }
+
+    fn set_status(&self, merged: Result<Range<usize>, Condition>) -> GatewayStatus {
+        let rejection = self.rejection.as_ref().map(|_| listener_sets::parent_not_accepted());
+        let listeners =
+            self.listener_statuses(merged.clone().unwrap_or_default(), rejection.as_ref());
+        let checked = merged.and_then(|range| rejection.map_or(Ok(&self.listeners[range]), Err));
+        GatewayStatus { conditions: listener_sets::conditions(checked), listeners }
+    }
+
+    fn listener_statuses(
+        &self,
+        range: Range<usize>,
+        rejection: Option<&Condition>,
+    ) -> Vec<ListenerStatus> {
+        range.map(|at| self.listeners[at].status(self.attachments.count(at), rejection)).collect()
     }
 
     fn table(&self, settings: EdgeSettings, routes: &[&ResolvedRoute]) -> EdgeTable {
@@ -224,8 +300,9 @@ impl Draft<'_> {
     /// The conditions of a Gateway whose spec and settings are valid.
     fn conditions(&self) -> Vec<Condition> {
         use ConditionKind::{Accepted, Programmed};
+        let own = &self.listeners[..self.own_count];
         let names = |is_valid: bool| {
-            let listeners = self.listeners.iter().filter(|it| it.is_programmed() == is_valid);
+            let listeners = own.iter().filter(|it| it.is_programmed() == is_valid);
             listeners.map(|it| it.spec.name.as_str()).collect::<Vec<_>>().join(", ")
         };
         let (valid, invalid) = (names(true), names(false));
@@ -235,7 +312,7 @@ impl Draft<'_> {
             let valid = if valid.is_empty() { "none" } else { valid.as_str() };
             Condition {
                 kind: Accepted,
-                is_true: self.listeners.iter().any(CheckedListener::is_accepted),
+                is_true: own.iter().any(CheckedListener::is_accepted),
                 reason: Reason::ListenersNotValid,
                 message: format!(
                     "invalid listeners: {invalid}; valid listeners: {valid}; see `status.listeners`"

@@ -5,16 +5,18 @@ use std::convert::identity;
 use std::time::Instant;
 
 use rialto_types::api::{ExplainRequest, ExplainStep, Explanation};
-use rialto_types::edge::{EdgeExplainRequest, EdgeExplanation, EdgeTable, ListenerProtocol};
+use rialto_types::edge::{EdgeExplainRequest, EdgeExplanation, ListenerProtocol};
 use rialto_types::error::Code;
-use rialto_types::id::{Namespace, SpiffeId, Timestamp};
+use rialto_types::id::{SpiffeId, Timestamp};
 use rialto_types::resource::route::HeaderModifier;
 use rialto_types::resource::service::Transport;
 use rialto_types::snapshot::Snapshot;
 
-use super::router::{Destination, EdgeAction, EdgeConnection, EdgeRouter, http_error_code};
+use super::router::{
+    Destination, EdgeAction, EdgeConnection, EdgeRouter, RequestDecision, http_error_code,
+};
 use super::view::health_failure;
-use crate::choose::{CallError, DecisionTrace, HttpRequest, Stage};
+use crate::choose::{CallError, DecisionTrace, HttpRequest, Stage, port_protocol};
 use crate::explain::{LocalView, explain_with_codes};
 
 /// What keeps a running edge from serving its table.
@@ -47,7 +49,8 @@ pub fn explain(
     let mut steps: Vec<ExplainStep> = Vec::new();
     steps.step(Stage::Listener, format_args!("the caller is the edge gateway `{caller}`"));
     steps.extend(explainer.steps);
-    let mut namespaces = route_namespaces(router.table());
+    let mut namespaces =
+        BTreeSet::from_iter(router.table().rules.iter().filter_map(|it| it.namespace()));
     let (outcome, allowed) = match result {
         Ok(EdgeOutcome::Call(call)) => {
             namespaces.insert(call.service.namespace.clone());
@@ -63,12 +66,6 @@ pub fn explain(
     let revision = snapshot.revision;
     let explanation = Explanation { steps, outcome, allowed, gateway: None, revision };
     EdgeExplanation { explanation, namespaces }
-}
-
-/// A rule's source is `KIND NAMESPACE/NAME rule NUMBER`.
-fn route_namespaces(table: &EdgeTable) -> BTreeSet<Namespace> {
-    let names = table.rules.iter().filter_map(|it| it.rule.source.split([' ', '/']).nth(1));
-    names.filter_map(|name| name.parse().ok()).collect()
 }
 
 struct Explainer<'a> {
@@ -149,7 +146,7 @@ impl Explainer<'_> {
         let http = HttpRequest::new(method, path, query, &headers);
         let decision =
             router.route_request_traced(connection, host, http, draw, &mut self.steps)?;
-        let destination = match decision.action {
+        let destination = match decision.action.clone() {
             EdgeAction::Forward(destination) => destination,
             EdgeAction::Redirect { status, location } => {
                 let text = format_args!("the edge responds {status} with a redirect to {location}");
@@ -161,12 +158,7 @@ impl Explainer<'_> {
             }
             EdgeAction::Fail(error) => return Err(error),
         };
-        if let Some((service, port)) =
-            decision.guards.authorizer.as_ref().and_then(|it| it.target.in_view())
-        {
-            let text = format_args!("the result depends on the authorizer {service} port {port}");
-            self.steps.step(Stage::Access, text);
-        }
+        self.trace_guards(&decision)?;
         let filters = decision.filters;
         let mut call = self.call(destination);
         let path = filters.rewritten_path(path).unwrap_or_else(|| path.into());
@@ -179,6 +171,25 @@ impl Explainer<'_> {
         }
         call.headers.insert("host".into(), filters.rewritten_host().unwrap_or(host).into());
         Ok(EdgeOutcome::Call(Box::new(call)))
+    }
+
+    fn trace_guards(&mut self, decision: &RequestDecision<'_>) -> Result<(), CallError> {
+        for provider in self.router.providers(decision) {
+            let (issuer, audiences) = (&provider.issuer, &provider.audiences);
+            let text = format_args!("the client needs a token of {issuer} for {audiences:?}");
+            self.steps.step(Stage::Access, text);
+        }
+        let authorizer = decision.guards.authorizer.as_ref().and_then(|it| it.target.in_view());
+        let Some((service, port)) = authorizer else { return Ok(()) };
+        if port_protocol(self.snapshot, &service, port).is_none() {
+            let text = format!(
+                "this cluster does not import the authorizer {service} port {port}; export it"
+            );
+            return Err(CallError::new(Code::ClientDenied, text));
+        }
+        let text = format_args!("the result depends on the authorizer {service} port {port}");
+        self.steps.step(Stage::Access, text);
+        Ok(())
     }
 
     fn call(&self, destination: Destination<'_>) -> ExplainRequest {

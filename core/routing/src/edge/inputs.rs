@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use rialto_types::edge::{
-    CertificateFiles, EdgeRoute, EdgeSettings, Gateway, ObjectName, ReferenceGrant,
+    AllowedNamespaces, CertificateFiles, EdgeRoute, EdgeSettings, Gateway, ListenerSet,
+    NamespacesFrom, ObjectName, ReferenceGrant,
 };
 use rialto_types::id::{Namespace, ServiceName};
 use rialto_types::resource::service::ServicePort;
@@ -20,6 +21,7 @@ pub type CaBundles = Arc<BTreeMap<ObjectName, Arc<str>>>;
 pub struct EdgeInputs {
     /// Only the Gateways of Rialto's classes. Routes get no status for any other parent.
     pub gateways: Vec<Gateway>,
+    pub listener_sets: Vec<ListenerSet>,
     pub routes: Vec<Arc<EdgeRoute>>,
     pub grants: Vec<ReferenceGrant>,
     /// The labels of namespaces. `kubernetes.io/metadata.name` is implied.
@@ -37,8 +39,35 @@ pub struct EdgeInputs {
     pub bundles: CaBundles,
     /// The TCP port of the edges' health endpoints and metrics, where the agent knows it.
     pub admin_port: Option<u16>,
-    /// The settings of the tables in use. They stand in for settings that have become invalid.
+    /// The settings of the tables in use. They stand in for invalid ones that restrict nobody.
     pub served_settings: BTreeMap<ObjectName, EdgeSettings>,
+}
+
+/// The label that Kubernetes gives every namespace.
+const NAME_LABEL: &str = "kubernetes.io/metadata.name";
+
+impl EdgeInputs {
+    /// Whether `allowed`, a field of an object in the namespace `own`, selects `other`'s namespace.
+    pub(super) fn allows(
+        &self,
+        allowed: &AllowedNamespaces,
+        own: &Namespace,
+        other: &ObjectName,
+    ) -> bool {
+        let namespace = &other.namespace;
+        let label = |key: &str| match key {
+            NAME_LABEL => Some(namespace.as_str()),
+            _ => self.namespaces.get(namespace)?.get(key).map(String::as_str),
+        };
+        match allowed.from {
+            NamespacesFrom::All => true,
+            NamespacesFrom::Same => namespace == own,
+            NamespacesFrom::Selector => {
+                allowed.selector.as_ref().is_some_and(|it| it.matches(label))
+            }
+            NamespacesFrom::None => false,
+        }
+    }
 }
 
 /// Why a Secret is no certificate. It quotes nothing of the Secret, because it ends up in a status.

@@ -1,11 +1,12 @@
-//! Limits on the connections and the request rate of each client address.
+//! Limits on the connections of each client address, and on request rates.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::{IpAddr, Ipv6Addr};
 use std::time::{Duration, Instant};
 
-use rialto_types::edge::EdgeSettings;
+use rialto_types::edge::{ClientRules, EdgeSettings, RequestRate};
 use rialto_types::error::Code;
 
 use crate::choose::CallError;
@@ -19,11 +20,14 @@ use crate::limits;
 #[derive(Debug, Default)]
 pub struct ClientLimiter {
     connections: BTreeMap<IpAddr, u32>,
-    /// When each client's token bucket will be full again.
-    recent: BTreeMap<IpAddr, Instant>,
+    /// When each token bucket will be full again.
+    recent: BTreeMap<BucketKey, Instant>,
     /// The previous generation of `recent`, dropped when `recent` fills up again.
-    older: BTreeMap<IpAddr, Instant>,
+    older: BTreeMap<BucketKey, Instant>,
 }
+
+/// The hashed name of what has the limit, and the client if each has a bucket of its own.
+type BucketKey = (u64, Option<IpAddr>);
 
 impl ClientLimiter {
     /// Counts a new connection or UDP flow. After `Ok`, call [`Self::close`] once when it ends.
@@ -57,10 +61,41 @@ impl ClientLimiter {
         address: IpAddr,
         now: Instant,
     ) -> Result<(), Duration> {
-        let Some(rate) = settings.requests_per_second_per_address else { return Ok(()) };
-        let burst = settings.request_burst_per_address.unwrap_or(rate);
+        self.take((0, Some(client_key(address))), settings.rate_per_address(), 1, now)
+    }
+
+    /// Counts a request against [`super::EdgeRouter::client_rules`]. One that any limit refuses
+    /// counts against none, so a client above its own limit does not use up the shared ones.
+    pub fn admit_routed<'a>(
+        &mut self,
+        rules: impl Iterator<Item = (&'a str, &'a ClientRules)> + Clone,
+        address: IpAddr,
+        now: Instant,
+    ) -> Result<(), Duration> {
+        for tokens in [0, 1] {
+            for (scope, rules) in rules.clone().filter(|(_, it)| it.limits_rate()) {
+                let mut hasher = DefaultHasher::new();
+                // All rules of a route share its limit.
+                scope.rsplit_once(" rule ").map_or(scope, |(route, _)| route).hash(&mut hasher);
+                let scope = hasher.finish();
+                self.take((scope, Some(client_key(address))), rules.rate_per_address, tokens, now)?;
+                self.take((scope, None), rules.rate, tokens, now)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Fails if the bucket is empty, even for no `tokens`.
+    fn take(
+        &mut self,
+        key: BucketKey,
+        limit: RequestRate,
+        tokens: u32,
+        now: Instant,
+    ) -> Result<(), Duration> {
+        let Some(rate) = limit.per_second else { return Ok(()) };
+        let burst = limit.burst.unwrap_or(rate);
         let interval = Duration::from_secs(1) / rate.get();
-        let key = client_key(address);
         if self.recent.len() >= limits::EDGE_CLIENTS_MAX / 2 && !self.recent.contains_key(&key) {
             self.older = std::mem::take(&mut self.recent);
         }
@@ -73,7 +108,7 @@ impl ClientLimiter {
             *full_at = now + debt;
             return Err(wait);
         }
-        *full_at = now + debt + interval;
+        *full_at = now + debt + interval * tokens;
         Ok(())
     }
 

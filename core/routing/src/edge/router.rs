@@ -11,9 +11,12 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rialto_types::edge::{ClientRules, EdgeListener, EdgeTable, ListenerProtocol, RuleGuards};
+use rialto_types::edge::{
+    ClientRules, EdgeListener, EdgeTable, ListenerProtocol, RequestRate, RuleGuards,
+};
 use rialto_types::error::Code;
 use rialto_types::id::ServiceName;
+use rialto_types::resource::policy::JwtProvider;
 use rialto_types::resource::route::{HeaderField, Scheme};
 use rialto_types::resource::service::Transport;
 
@@ -187,7 +190,7 @@ impl EdgeRouter {
         let prepared = self.find_rule(at, &name, http, trace)?.ok_or_else(|| {
             CallError::new(Code::RouteUnmatched, "no route matches the request's host and path")
         })?;
-        check_client(&prepared.guards.clients, connection, trace)?;
+        check_client(&prepared.guards.clients, listener, connection, trace)?;
         // Such a path could leave the authorizer's prefix, or mean something else to the service.
         if prepared.guards.authorizer.is_some() && normalize::has_dot_segment(http.path) {
             return Err(CallError::new(
@@ -234,11 +237,12 @@ impl EdgeRouter {
         let unmatched = || CallError::new(Code::RouteUnmatched, "no route matches the connection");
         let name = hostname::canonical(connection.server_name.unwrap_or_default());
         let at = self.listener_for_connection(connection, &name).ok_or_else(unmatched)?;
-        self.enter(&self.table.listeners[at], connection, trace)?;
+        let listener = &self.table.listeners[at];
+        self.enter(listener, connection, trace)?;
         let first = self.hosts[at].matching(&name).find_map(|host| host.rules.first());
         let prepared = &*self.rules[*first.ok_or_else(unmatched)?];
         trace.step(Stage::Route, format_args!("{} matches", prepared.rule.source));
-        check_client(&prepared.guards.clients, connection, trace)?;
+        check_client(&prepared.guards.clients, listener, connection, trace)?;
         destination(choose_backend(prepared, draw, trace))
     }
 
@@ -270,10 +274,14 @@ impl EdgeRouter {
         host: &str,
         http: HttpRequest<'_>,
         was_asked: bool,
+        has_token: impl Fn(&JwtProvider) -> bool,
     ) -> bool {
         let connection = EdgeConnection { server_name: Some(host), ..connection };
         match self.route_request(connection, host, http, 0) {
-            Ok(decision) => was_asked || decision.guards.authorizer.is_none(),
+            Ok(decision) => {
+                (was_asked || decision.guards.authorizer.is_none())
+                    && self.providers(&decision).all(has_token)
+            }
             Err(error) => error.code != Code::ClientDenied,
         }
     }
@@ -368,28 +376,64 @@ impl EdgeRouter {
         if listener.client_validation.as_ref().is_some_and(|it| !it.is_optional) {
             trace.step(Stage::Access, format_args!("the client needs a valid certificate"));
         }
-        self.table
-            .settings
+        let settings = &self.table.settings;
+        if listener.protocol.is_http() {
+            trace_rate("each address", settings.rate_per_address(), trace);
+        }
+        settings
             .client_rules(name)
-            .try_for_each(|it| check_client(it, connection, trace))
+            .try_for_each(|(_, it)| check_client(it, listener, connection, trace))
+    }
+
+    /// The rules of the Gateway, the listener and the route, each with the name of what has them.
+    pub fn client_rules<'a>(
+        &'a self,
+        decision: &RequestDecision<'a>,
+    ) -> impl Iterator<Item = (&'a str, &'a ClientRules)> + Clone + use<'a> {
+        let of_route = (decision.rule, &decision.guards.clients);
+        self.table.settings.client_rules(&decision.listener.name).chain([of_route])
+    }
+
+    /// The request needs a token that is valid for each of these.
+    pub fn providers<'a>(
+        &'a self,
+        decision: &RequestDecision<'a>,
+    ) -> impl Iterator<Item = &'a JwtProvider> + use<'a> {
+        self.client_rules(decision).filter_map(|(_, it)| it.jwt.as_deref())
     }
 
     /// The smallest of the limits of the Gateway, the listener and the route.
     pub fn body_bytes_max(&self, decision: &RequestDecision<'_>) -> Option<u64> {
-        let rules = self
-            .table
-            .settings
-            .client_rules(&decision.listener.name)
-            .chain([&decision.guards.clients]);
-        rules.filter_map(|it| it.max_body_bytes).min().map(u64::from)
+        self.client_rules(decision).filter_map(|(_, it)| it.max_body_bytes).min().map(u64::from)
     }
+}
+
+fn trace_rate(who: &str, limit: RequestRate, trace: &mut impl DecisionTrace) {
+    let Some(rate) = limit.per_second else { return };
+    let burst = limit.burst.unwrap_or(rate);
+    trace.step(
+        Stage::Access,
+        format_args!("{who} may send {rate} requests a second, {burst} at once"),
+    );
 }
 
 fn check_client<T: DecisionTrace>(
     rules: &ClientRules,
+    listener: &EdgeListener,
     connection: EdgeConnection<'_>,
     trace: &mut T,
 ) -> Result<(), CallError> {
+    if rules.is_closed {
+        let text = "a setting of the Gateway is invalid; `rialto check` names it";
+        return Err(CallError::new(Code::ClientDenied, text));
+    }
+    if listener.protocol.is_http() {
+        trace_rate("each address", rules.rate_per_address, trace);
+        trace_rate("all clients together", rules.rate, trace);
+    } else if rules.jwt.is_some() {
+        let text = "the setting `jwt` demands a token, which only HTTP can carry";
+        return Err(CallError::new(Code::ClientDenied, text));
+    }
     for (place, ranges) in [("in", &rules.allowed), ("outside", &rules.denied)] {
         if T::ENABLED && !ranges.is_empty() {
             trace.step(Stage::Access, format_args!("the client must be {place} {ranges:?}"));

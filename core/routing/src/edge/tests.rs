@@ -4,6 +4,7 @@
 mod backend_tls;
 mod clients;
 mod guards;
+mod listener_sets;
 mod routing;
 mod statuses;
 mod views;

@@ -89,6 +89,12 @@ pub fn missing_imports<'a>(
         .collect()
 }
 
+/// Whether a rule fails every call without this port of a ServiceImport.
+pub fn is_vital_import(edge: &EdgeTable, service: &ServiceName, port: u16) -> bool {
+    let import = BackendTarget::Import { service: service.clone(), port };
+    edge.rules.iter().any(|rule| rule.always_fails(|target| *target == import))
+}
+
 /// The local Services that routes lead to, and that have no endpoint to call.
 pub fn dead_backends<'a>(local: &LocalTable, edge: &'a EdgeTable) -> BTreeSet<&'a ServiceName> {
     let targets = edge.rules.iter().flat_map(|it| it.needed_targets());
@@ -112,6 +118,9 @@ pub fn health_failure(
 ) -> Option<&'static str> {
     if snapshot.clusters.get(&table.cluster).is_some_and(|entry| entry.drained) {
         return Some("the cluster is drained");
+    }
+    if edge.settings.clients.is_closed {
+        return Some("a setting of the Gateway is invalid");
     }
     let can_serve = |backend: &EdgeBackend| {
         let Some((ref service, port)) = backend.target.in_view() else { return false };

@@ -21,10 +21,10 @@ metadata:
   labels: {{- include "rialto.labels" . | nindent 4 }}
 rules:
 - apiGroups: [gateway.networking.k8s.io]
-  resources: [gatewayclasses, gateways, referencegrants]
+  resources: [gatewayclasses, gateways, listenersets, referencegrants]
   verbs: [list, watch]
 - apiGroups: [gateway.networking.k8s.io]
-  resources: [gatewayclasses/status, gateways/status]
+  resources: [gatewayclasses/status, gateways/status, listenersets/status]
   verbs: [patch]
 # For a Gateway's `parametersRef`. The agent asks only for those labelled rialto.dev/edge-parameters.
 - apiGroups: [""]

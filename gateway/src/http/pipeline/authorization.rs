@@ -116,7 +116,7 @@ impl Request<'_> {
     }
 
     /// Mirrors get the authorizer's headers too, and never a client's imitation of them.
-    fn apply_grant(&mut self, request: &HeaderModifier, mut response: HeaderModifier) {
+    pub(super) fn apply_grant(&mut self, request: &HeaderModifier, mut response: HeaderModifier) {
         let own = self.head;
         for at in 0..self.mirrors.len() {
             self.head = self.mirrors[at].1;

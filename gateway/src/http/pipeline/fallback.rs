@@ -85,6 +85,7 @@ impl<R: ChunkSource, W: ChunkSink> OutboundRequest<'_, '_, '_, '_, R, W> {
         let mut request = Request {
             first: Some(&stage),
             matched_headers: Vec::new(),
+            providers: Vec::new(),
             response_headers: original.response_headers.as_deref().map(Cow::Borrowed),
             mirrors: Vec::new(),
             authorization: None,

@@ -69,7 +69,7 @@ impl JwtProvider {
         named.chain(self.allow_missing_audience.then_some(None))
     }
 
-    pub(super) fn check(&self, field: &str) -> Result<(), FieldError> {
+    pub(crate) fn check(&self, field: &str) -> Result<(), FieldError> {
         check_text(&self.issuer, &format!("{field}.issuer"))?;
         if !self.audiences.is_empty() {
             check_texts(&self.audiences, &format!("{field}.audiences"))?;

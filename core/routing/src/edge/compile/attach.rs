@@ -3,16 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rialto_types::edge::{
-    Condition, ConditionKind, EdgeRoute, GatewayParentRef, NamespacesFrom, Reason, RouteKind,
+    Condition, ConditionKind, EdgeRoute, GatewayParentRef, Reason, RouteKind,
 };
 
 use super::claims::HostClaims;
 use super::listeners::CheckedListener;
 use crate::edge::hostname;
 use crate::edge::inputs::EdgeInputs;
-
-/// The label that Kubernetes gives every namespace.
-const NAME_LABEL: &str = "kubernetes.io/metadata.name";
 
 /// The routes that are attached to one Gateway.
 pub(super) struct Attachments {
@@ -129,7 +126,8 @@ fn check(
     inputs: &EdgeInputs,
 ) -> Result<(), Obstacle> {
     let spec = listener.spec;
-    if parent.section_name.as_ref().is_some_and(|name| *name != spec.name)
+    if !listener.owner.is_parent(parent, &route.meta.name.namespace)
+        || parent.section_name.as_ref().is_some_and(|name| *name != spec.name)
         || parent.port.is_some_and(|port| port != spec.port.get())
     {
         return Err(Obstacle::NotSelected);
@@ -137,19 +135,11 @@ fn check(
     if !listener.kinds.contains(&route.kind) {
         return Err(Obstacle::Kind);
     }
-    let namespace = &route.meta.name.namespace;
-    let label = |key: &str| match key {
-        NAME_LABEL => Some(namespace.as_str()),
-        _ => inputs.namespaces.get(namespace)?.get(key).map(String::as_str),
-    };
-    let allowed = &spec.allowed_routes.namespaces;
-    let is_allowed = match allowed.from {
-        NamespacesFrom::All => true,
-        NamespacesFrom::Same => namespace == listener.namespace,
-        NamespacesFrom::Selector => allowed.selector.as_ref().is_some_and(|it| it.matches(label)),
-        NamespacesFrom::None => false,
-    };
-    if !is_allowed {
+    if !inputs.allows(
+        &spec.allowed_routes.namespaces,
+        &listener.owner.name.namespace,
+        &route.meta.name,
+    ) {
         return Err(Obstacle::Namespace);
     }
     served_hostnames(route, listener).next().map(drop).ok_or(Obstacle::Hostname)
@@ -174,12 +164,12 @@ impl ListenerRoutes {
 impl Obstacle {
     fn to_condition(self, route: &EdgeRoute, parent: &GatewayParentRef) -> Condition {
         let namespace = &route.meta.name.namespace;
-        let gateway = parent.gateway(namespace);
+        let (kind, name) = (&parent.kind, parent.target(namespace));
         let (reason, problem, next_step) = match self {
             Self::NotSelected => (
                 Reason::NoMatchingParent,
                 "matches the parent reference".to_owned(),
-                "check its `sectionName` and `port`, and the Gateway's status",
+                "check its `sectionName` and `port`, and the parent's status",
             ),
             Self::Kind => (
                 Reason::NotAllowedByListeners,
@@ -203,7 +193,7 @@ impl Obstacle {
                  give them different `spec.hostnames`",
             ),
         };
-        let message = format!("no listener of Gateway {gateway} {problem}; {next_step}");
+        let message = format!("no listener of {kind} {name} {problem}; {next_step}");
         Condition::unmet(ConditionKind::Accepted, reason, message)
     }
 }

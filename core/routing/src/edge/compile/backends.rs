@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use rialto_types::edge::{
-    Authorizer, BackendTarget, Condition, ConditionKind, EdgeBackend, EdgeMirror, EdgeRoute,
-    EdgeRouteRule, EdgeRule, MULTICLUSTER_GROUP, ObjectRef, Reason, RouteKind, RuleGuards,
+    Authorizer, BackendTarget, ClientRules, Condition, ConditionKind, EdgeBackend, EdgeMirror,
+    EdgeRoute, EdgeRouteRule, EdgeRule, MULTICLUSTER_GROUP, ObjectRef, Reason, RouteKind,
+    RuleGuards,
 };
 use rialto_types::id::ServiceName;
 use rialto_types::resource::route::HttpRule;
@@ -63,11 +64,17 @@ impl Resolver<'_> {
     fn compile_rule(&mut self, number: usize, rule: &EdgeRouteRule) -> Vec<EdgeRule> {
         let source = format!("{} rule {number}", self.route.key());
         let base = RouteRule { source, ..RouteRule::default() };
-        let guards = match self.guards(number, rule) {
+        let guards = match &rule.fault {
+            Some(fault) if fault.has_matches => Err(fault.error.clone()),
+            Some(_) => return Vec::new(),
+            None => self
+                .guards(number, rule)
+                .inspect_err(|it| self.report(Reason::InvalidKind, &it.field, &it.reason)),
+        };
+        let guards = match guards {
             Ok(guards) => guards,
             // It may be what protects the backend, so the rule keeps its calls and fails them.
-            Err(FieldError { field, reason }) => {
-                self.report(Reason::InvalidKind, &field, &reason);
+            Err(FieldError { reason, .. }) => {
                 let target = BackendTarget::Invalid { reason };
                 let backends = [EdgeBackend { target, weight: 1, filters: Vec::new() }];
                 let http = HttpRule { matches: rule.http.matches.clone(), ..HttpRule::default() };
@@ -102,7 +109,7 @@ impl Resolver<'_> {
     }
 
     fn guards(&mut self, number: usize, rule: &EdgeRouteRule) -> Result<RuleGuards, FieldError> {
-        let clients = self.route.client_rules()?;
+        let clients = ClientRules::from_annotations(&self.route.meta)?;
         let Some((reference, options)) = rule.authorizer.clone()? else {
             return Ok(RuleGuards { clients, authorizer: None });
         };
@@ -153,7 +160,7 @@ impl Resolver<'_> {
             to: &name,
         });
         permitted.map_err(|error| (Reason::RefNotPermitted, error.to_string()))?;
-        let not_found = |what: NotFound| (Reason::BackendNotFound, format!("{kind} {name} {what}"));
+        let not_found = |what: NotFound| (what.reason(), format!("{kind} {name} {what}"));
         let port = reference.port.ok_or_else(|| not_found(NotFound::PortField))?;
         let label = name.name.parse().map_err(|_| not_found(NotFound::Service))?;
         let service = ServiceName::new(name.namespace.clone(), label);
@@ -163,7 +170,7 @@ impl Resolver<'_> {
                 && let Err(what) = find_port(imports.get(&service), route.kind, port)
             {
                 let what = if what == NotFound::Service { NotFound::Export } else { what };
-                self.report(Reason::BackendNotFound, field, &not_found(what).1);
+                self.report(what.reason(), field, &not_found(what).1);
             }
             return Ok(BackendTarget::Import { service, port });
         }
@@ -192,6 +199,18 @@ enum NotFound {
     PortField,
     #[error("has no {0} port {1}; set `port` to one of its ports")]
     Port(&'static str, u16),
+    #[error("does not speak {0} on port {1}; use another port, or another kind of route")]
+    Protocol(&'static str, u16),
+}
+
+impl NotFound {
+    fn reason(self) -> Reason {
+        if matches!(self, Self::Protocol(..)) {
+            Reason::UnsupportedProtocol
+        } else {
+            Reason::BackendNotFound
+        }
+    }
 }
 
 fn with_targets(
@@ -216,9 +235,10 @@ fn find_port(
 ) -> Result<&ServicePort, NotFound> {
     let (transport, name) =
         if kind == RouteKind::Udp { (Transport::Udp, "UDP") } else { (Transport::Tcp, "TCP") };
-    let mut ports = ports.ok_or(NotFound::Service)?.iter();
-    let found = ports.find(|it| it.port.get() == port && it.app_protocol.transport() == transport);
-    found.ok_or(NotFound::Port(name, port))
+    let mut ports =
+        ports.ok_or(NotFound::Service)?.iter().filter(|it| it.port.get() == port).peekable();
+    ports.peek().ok_or(NotFound::Port(name, port))?;
+    ports.find(|it| it.app_protocol.transport() == transport).ok_or(NotFound::Protocol(name, port))
 }
 
 /// The route's kind says what a local Service speaks; `appProtocol` only selects HTTP/2.

@@ -2,8 +2,9 @@
 
 use rialto_types::edge::{
     CertificateFiles, ClientValidation, Condition, ConditionKind, FrontendValidation,
-    GATEWAY_GROUP, Gateway, Listener, ListenerProtocol, ListenerStatus, ObjectName, ObjectRef,
-    Reason, RouteGroupKind, RouteKind, TlsMode, ValidationMode,
+    GATEWAY_GROUP, Gateway, GatewayParentRef, Listener, ListenerProtocol, ListenerSet,
+    ListenerStatus, ObjectName, ObjectRef, Reason, RouteGroupKind, RouteKind, TlsMode,
+    ValidationMode,
 };
 use rialto_types::id::Namespace;
 use rialto_types::resource::route::is_hostname_pattern;
@@ -16,9 +17,37 @@ use crate::edge::inputs::EdgeInputs;
 /// The reason and message of a condition that reports a problem.
 type Finding = (Reason, String);
 
+/// The Gateway or ListenerSet that defines a listener.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct ListenerOwner<'a> {
+    kind: &'static str,
+    pub(super) name: &'a ObjectName,
+}
+
+impl<'a> ListenerOwner<'a> {
+    pub(super) fn gateway(gateway: &'a Gateway) -> Self {
+        Self { kind: "Gateway", name: &gateway.meta.name }
+    }
+
+    pub(super) fn set(set: &'a ListenerSet) -> Self {
+        Self { kind: ListenerSet::KIND, name: &set.meta.name }
+    }
+
+    pub(super) fn is_set(self) -> bool {
+        self.kind == ListenerSet::KIND
+    }
+
+    /// Whether a route in `namespace` refers to it.
+    pub(super) fn is_parent(self, parent: &GatewayParentRef, namespace: &Namespace) -> bool {
+        parent.kind == self.kind
+            && parent.name == self.name.name
+            && *parent.namespace.as_ref().unwrap_or(namespace) == self.name.namespace
+    }
+}
+
 pub(super) struct CheckedListener<'a> {
     pub(super) spec: &'a Listener,
-    pub(super) namespace: &'a Namespace,
+    pub(super) owner: ListenerOwner<'a>,
     /// `None` if Rialto does not support it.
     pub(super) protocol: Option<ListenerProtocol>,
     pub(super) hostname: String,
@@ -39,36 +68,39 @@ pub(super) fn check<'a>(
     grants: &Grants<'_>,
 ) -> Vec<CheckedListener<'a>> {
     let Ok(spec) = &gateway.spec else { return Vec::new() };
-    let namespace = &gateway.meta.name.namespace;
-    let mut listeners = Vec::new();
-    for listener in &spec.listeners {
-        let mut checked = CheckedListener::new(listener, namespace);
-        checked.check_port(inputs.admin_port);
-        checked.resolve_certificates(inputs, grants);
-        if let Some(validation) = spec.tls.validation(listener.port.get())
-            && checked.protocol.is_some_and(ListenerProtocol::terminates_tls)
-        {
-            checked.resolve_client_cas(validation, inputs, grants);
-        }
-        checked.resolve_kinds();
-        listeners.push(checked);
-    }
-    let findings: Vec<_> = listeners.iter().map(|it| it.compare(&listeners)).collect();
-    for (listener, (conflict, overlapping)) in listeners.iter_mut().zip(findings) {
-        listener.conflict = conflict;
-        listener.overlapping = overlapping;
-    }
+    let owner = ListenerOwner::gateway(gateway);
+    let resolve = |it| CheckedListener::new(it, owner).resolve(gateway, inputs, grants);
+    let mut listeners: Vec<_> = spec.listeners.iter().map(resolve).collect();
+    find_conflicts(&mut listeners, &[]);
     listeners
 }
 
+/// One owner's listeners lose against `earlier` ones. If the rest conflict, none of those wins.
+pub(super) fn find_conflicts<'a>(
+    listeners: &mut [CheckedListener<'a>],
+    earlier: &[CheckedListener<'a>],
+) {
+    for listener in &mut *listeners {
+        // A mistake in the Gateway must not give its hostnames away.
+        let holders = earlier.iter().filter(|it| !it.owner.is_set() || it.is_accepted());
+        (listener.conflict, listener.overlapping) = listener.compare(holders);
+    }
+    let remaining = || listeners.iter().filter(|it| it.is_accepted());
+    let findings: Vec<_> = listeners.iter().map(|it| it.compare(remaining())).collect();
+    for (listener, (conflict, overlapping)) in listeners.iter_mut().zip(findings) {
+        listener.conflict = listener.conflict.take().or(conflict);
+        listener.overlapping = listener.overlapping.or(overlapping);
+    }
+}
+
 impl<'a> CheckedListener<'a> {
-    fn new(spec: &'a Listener, namespace: &'a Namespace) -> Self {
+    pub(super) fn new(spec: &'a Listener, owner: ListenerOwner<'a>) -> Self {
         let protocol = protocol_of(spec);
         let has_hostname = protocol.is_some_and(|it| it.is_http() || it.is_tls());
         let hostname = spec.hostname.as_deref().filter(|name| has_hostname && !name.is_empty());
         Self {
             spec,
-            namespace,
+            owner,
             protocol,
             hostname: hostname.unwrap_or(hostname::ANY).to_ascii_lowercase(),
             kinds: Vec::new(),
@@ -79,6 +111,34 @@ impl<'a> CheckedListener<'a> {
             unresolved: None,
             overlapping: None,
         }
+    }
+
+    pub(super) fn resolve(
+        mut self,
+        gateway: &Gateway,
+        inputs: &EdgeInputs,
+        grants: &Grants<'_>,
+    ) -> Self {
+        self.check_port(inputs.admin_port);
+        self.resolve_certificates(inputs, grants);
+        if let Ok(spec) = &gateway.spec
+            && let Some(validation) = spec.tls.validation(self.spec.port.get())
+            && self.protocol.is_some_and(ListenerProtocol::terminates_tls)
+        {
+            self.resolve_client_cas(validation, ListenerOwner::gateway(gateway), inputs, grants);
+        }
+        self.resolve_kinds();
+        self
+    }
+
+    /// Unique among the listeners of a Gateway and its ListenerSets.
+    pub(super) fn name_in_table(&self) -> String {
+        let name = &self.spec.name;
+        if self.owner.is_set() { format!("{}/{name}", self.owner.name) } else { name.clone() }
+    }
+
+    pub(super) fn reject(&mut self, reason: Reason, message: &str) {
+        self.unsupported.get_or_insert((reason, message.into()));
     }
 
     /// Whether the listener is in the table.
@@ -108,7 +168,7 @@ impl<'a> CheckedListener<'a> {
             self.unresolved = Some((Reason::InvalidCertificateRef, message.into()));
         }
         for (at, reference) in references.iter().enumerate() {
-            let secret = permitted_secret(reference, self.namespace, grants);
+            let secret = permitted_secret(reference, self.owner, grants);
             match secret.and_then(|secret| certificate(&secret, inputs)) {
                 Ok(files) => self.certificates.push(files),
                 Err((reason, text)) => {
@@ -122,23 +182,24 @@ impl<'a> CheckedListener<'a> {
     fn resolve_client_cas(
         &mut self,
         validation: &FrontendValidation,
+        gateway: ListenerOwner<'_>,
         inputs: &EdgeInputs,
         grants: &Grants<'_>,
     ) {
         let mut pem = String::new();
         let mut problem = "`caCertificateRefs` is empty; name a ConfigMap".to_owned();
         for reference in &validation.ca_certificate_refs {
-            let found = permitted(reference, "ConfigMap", self.namespace, grants).and_then(|_| {
-                bundles::find(reference, self.namespace, &inputs.bundles).map_err(|error| {
-                    match error {
+            let found = permitted(reference, "ConfigMap", gateway, grants).and_then(|_| {
+                bundles::find(reference, &gateway.name.namespace, &inputs.bundles).map_err(
+                    |error| match error {
                         BundleError::Kind(_) => {
                             (Reason::InvalidCACertificateKind, error.to_string())
                         }
                         BundleError::Unusable(_) => {
                             (Reason::InvalidCACertificateRef, error.to_string())
                         }
-                    }
-                })
+                    },
+                )
             });
             match found {
                 Ok(bundle) => pem.push_str(bundle),
@@ -179,18 +240,26 @@ impl<'a> CheckedListener<'a> {
     }
 
     /// The listener's conflict with another, and the name of one whose hostname overlaps.
-    fn compare(&self, all: &[Self]) -> (Option<Finding>, Option<&'a str>) {
-        let usable = |listener: &Self| listener.protocol.filter(|_| listener.unsupported.is_none());
+    fn compare<'s>(
+        &'s self,
+        all: impl Iterator<Item = &'s Self>,
+    ) -> (Option<Finding>, Option<&'a str>) {
+        let usable =
+            |it: &Self| it.protocol.filter(|_| it.unsupported.is_none() || it.owner != self.owner);
         let Some(own) = usable(self) else { return (None, None) };
         let port = self.spec.port;
         let mut conflict = None;
         let mut overlapping = None;
-        for other in all.iter().filter(|it| it.spec.port == port && it.spec.name != self.spec.name)
-        {
+        for other in all.filter(|it| it.spec.port == port && !std::ptr::eq(*it, self)) {
             let Some(theirs) = usable(other).filter(|it| it.transport() == own.transport()) else {
                 continue;
             };
-            let name: &'a str = &other.spec.name;
+            // A status does not name another team's objects.
+            let name: &'a str = if other.owner == self.owner {
+                &other.spec.name
+            } else {
+                "(of the Gateway or an older ListenerSet)"
+            };
             let are_tls = own.is_tls() && theirs.is_tls();
             let differ_by_hostname = are_tls || (own == ListenerProtocol::Http && own == theirs);
             if !differ_by_hostname {
@@ -221,9 +290,11 @@ impl<'a> CheckedListener<'a> {
             None => Condition::met(Accepted, Reason::Accepted, "the listener is valid"),
         };
         let obstacle = refusal.or(self.unresolved.as_ref()).filter(|_| !self.is_programmed());
+        let conflict = self.conflict.as_ref().filter(|_| self.owner.is_set());
+        let reason = conflict.map_or(Reason::Invalid, |(reason, _)| *reason);
         let obstacle = obstacle.map(|(_, message)| message).or(rejection.map(|it| &it.message));
         let programmed = match obstacle {
-            Some(message) => Condition::unmet(Programmed, Reason::Invalid, message),
+            Some(message) => Condition::unmet(Programmed, reason, message),
             None => Condition::met(Programmed, Reason::Programmed, "the listener is programmed"),
         };
         let resolved = match &self.unresolved {
@@ -310,12 +381,13 @@ pub(super) fn certificate_refs(listener: &Listener) -> &[ObjectRef] {
 fn permitted(
     reference: &ObjectRef,
     default_kind: &str,
-    namespace: &Namespace,
+    owner: ListenerOwner<'_>,
     grants: &Grants<'_>,
 ) -> Result<ObjectName, Finding> {
+    let namespace = &owner.name.namespace;
     let target = reference.target(namespace);
     let permitted = grants.check(CrossReference {
-        from_kind: "Gateway",
+        from_kind: owner.kind,
         from_namespace: namespace,
         to_group: &reference.group,
         to_kind: reference.kind.as_deref().unwrap_or(default_kind),
@@ -332,7 +404,7 @@ pub(super) fn client_certificate(
     grants: &Grants<'_>,
 ) -> Option<Result<CertificateFiles, Condition>> {
     let reference = gateway.spec.as_ref().ok()?.tls.client_certificate()?;
-    let secret = permitted_secret(reference, &gateway.meta.name.namespace, grants);
+    let secret = permitted_secret(reference, ListenerOwner::gateway(gateway), grants);
     Some(secret.and_then(|secret| certificate(&secret, inputs)).map_err(|(reason, text)| {
         let reason = if reason == Reason::RefNotPermitted {
             reason
@@ -345,10 +417,10 @@ pub(super) fn client_certificate(
 
 pub(super) fn permitted_secret(
     reference: &ObjectRef,
-    namespace: &Namespace,
+    owner: ListenerOwner<'_>,
     grants: &Grants<'_>,
 ) -> Result<ObjectName, Finding> {
-    let secret = permitted(reference, "Secret", namespace, grants)?;
+    let secret = permitted(reference, "Secret", owner, grants)?;
     let (group, kind) = (reference.group.as_str(), reference.kind.as_deref().unwrap_or("Secret"));
     if (group, kind) != ("", "Secret") {
         let message = format!("kind `{kind}` of group `{group}` is not supported; name a Secret");

@@ -3,48 +3,135 @@
 use std::collections::BTreeMap;
 
 use rialto_types::edge::{
-    ANNOTATION_PREFIX, Condition, ConditionKind, EdgeSettings, Gateway, GatewaySpec, ObjectName,
-    ObjectRef, Reason, SettingError,
+    ANNOTATION_PREFIX, ClientRules, Condition, ConditionKind, EdgeSettings, Gateway, GatewaySpec,
+    ObjectName, ObjectRef, Reason, SettingError,
 };
 use rialto_types::id::Namespace;
 
 use crate::edge::inputs::EdgeInputs;
 
-/// The settings from the parameters, overridden by the annotations. The error is the Gateway's
-/// `Accepted` condition.
-pub(super) fn resolve(gateway: &Gateway, inputs: &EdgeInputs) -> Result<EdgeSettings, Condition> {
-    let spec = gateway.spec.as_ref().map_err(|error| reject(Reason::Invalid, error.to_string()))?;
-    check_supported(spec)?;
-    let invalid = |message: String| reject(Reason::InvalidParameters, message);
-    let mut settings = EdgeSettings::default();
+/// The settings that restrict nobody. Any other name may be a misspelt restriction.
+const UNRESTRICTIVE: [&str; 4] =
+    ["health-path", "proxy-protocol", "trusted-hops", "trusted-proxies"];
+
+/// The settings from the parameters, overridden by the annotations, and the Gateway's `Accepted`
+/// condition if it is rejected. Without settings, a running edge keeps its table.
+pub(super) fn resolve(
+    gateway: &Gateway,
+    inputs: &EdgeInputs,
+) -> (Option<EdgeSettings>, Option<Condition>) {
+    let spec = gateway.spec.as_ref().map_err(|error| reject(Reason::Invalid, error.to_string()));
+    let spec = match spec.and_then(|spec| check_supported(spec).map(|()| spec)) {
+        Ok(spec) => spec,
+        Err(rejection) => return (None, Some(rejection)),
+    };
+    let mut reader = SettingsReader::default();
     if let Some(reference) = &spec.infrastructure.parameters_ref {
-        let (name, data) = parameters(reference, &gateway.meta.name.namespace, inputs)?;
-        for (key, value) in data {
-            let set = settings.set(key, value);
-            set.map_err(|reason| invalid(format!("ConfigMap {name}, key `{key}`: {reason}")))?;
+        match parameters(reference, &gateway.meta.name.namespace, inputs) {
+            Ok((name, data)) => {
+                for (key, value) in data {
+                    reader.set((key, value), &format!("ConfigMap {name}, key `{key}`"));
+                }
+            }
+            Err(rejection) => reader.close(None, &rejection.message),
         }
     }
     for (key, value) in &gateway.meta.annotations {
         let Some(name) = key.strip_prefix(ANNOTATION_PREFIX) else { continue };
-        let set = settings.set(name, value);
-        set.map_err(|reason| invalid(format!("annotation `{key}`: {reason}")))?;
+        reader.set((name, value), &format!("annotation `{key}`"));
     }
-    settings
-        .check()
-        .and_then(|()| check_listeners(&settings, spec))
-        .map_err(|error| invalid(error.to_string()))?;
-    Ok(settings)
+    reader.check(spec);
+    reader.finish(inputs.served_settings.get(&gateway.meta.name))
 }
 
-/// A misspelt or renamed listener must not lose its rules unnoticed.
-pub(super) fn check_listeners(
-    settings: &EdgeSettings,
-    spec: &GatewaySpec,
-) -> Result<(), SettingError> {
-    let is_unknown = |name: &&String| spec.listeners.iter().all(|it| it.name != **name);
-    if let Some(name) = settings.listeners.keys().find(is_unknown) {
-        return Err(SettingError::NoListener(name.clone()));
+/// Applies every valid setting, and closes what an invalid one may have restricted.
+#[derive(Default)]
+struct SettingsReader {
+    settings: EdgeSettings,
+    /// Why the Gateway, or else a listener, is closed.
+    closure: Option<String>,
+    /// The first mistake in [`UNRESTRICTIVE`].
+    mistake: Option<String>,
+}
+
+impl SettingsReader {
+    fn set(&mut self, (key, value): (&str, &str), source: &str) {
+        let Err(error) = self.settings.set(key, value) else { return };
+        let (name, listener) = key.split_once('.').map_or((key, None), |(a, b)| (a, Some(b)));
+        let problem = format!("{source}: {error}");
+        if UNRESTRICTIVE.contains(&name) {
+            self.mistake.get_or_insert(problem);
+        } else {
+            self.close(listener, &problem);
+        }
     }
+
+    fn close(&mut self, listener: Option<&str>, problem: &str) {
+        if let Some(name) = listener {
+            self.settings.listeners.entry(name.into()).or_default().clients.is_closed = true;
+            self.closure.get_or_insert(format!("listener {name} refuses all clients: {problem}"));
+        } else if !std::mem::replace(&mut self.settings.clients.is_closed, true) {
+            self.closure = Some(format!("the Gateway refuses all clients: {problem}"));
+        }
+    }
+
+    fn check(&mut self, spec: &GatewaySpec) {
+        // A misspelt or renamed listener must not lose its rules.
+        let is_unknown = |name: &String| spec.listeners.iter().all(|it| it.name != *name);
+        let unknown: Vec<_> =
+            self.settings.listeners.extract_if(.., |name, _| is_unknown(name)).collect();
+        for (name, own) in unknown {
+            let problem = SettingError::NoListener(name).to_string();
+            if own.clients == ClientRules::default() && own.requires_tls13 != Some(true) {
+                self.mistake.get_or_insert(problem);
+            } else {
+                self.close(None, &problem);
+            }
+        }
+        for (name, own) in self.settings.listeners.clone() {
+            if let Err(error) = own.clients.check() {
+                self.close(Some(&name), &error.to_string());
+            }
+        }
+        if let Err(error) = self.settings.check_rates() {
+            self.close(None, &error.to_string());
+        }
+        if let Err(error) =
+            self.settings.check_proxies().and_then(|()| check_ports(&self.settings, spec))
+        {
+            self.mistake.get_or_insert(error.to_string());
+        }
+    }
+
+    fn finish(
+        mut self,
+        served: Option<&EdgeSettings>,
+    ) -> (Option<EdgeSettings>, Option<Condition>) {
+        let rejection = |message| reject(Reason::InvalidParameters, message);
+        match (self.mistake.clone(), served) {
+            (None, _) => {}
+            (Some(_), Some(served)) => restore_unrestrictive(served, &mut self.settings),
+            // The addresses of the other listeners' clients may be unknown.
+            (Some(mistake), None) if self.closure.is_some() => self.close(None, &mistake),
+            (Some(mistake), None) => return (None, Some(rejection(mistake))),
+        }
+        let kept = self.mistake.map(|it| format!("{it}; the last valid value stays in use"));
+        (Some(self.settings), self.closure.or(kept).map(rejection))
+    }
+}
+
+fn restore_unrestrictive(served: &EdgeSettings, settings: &mut EdgeSettings) {
+    settings.health_path.clone_from(&served.health_path);
+    settings.trusted_proxies.clone_from(&served.trusted_proxies);
+    settings.trusted_hops = served.trusted_hops;
+    settings.proxy_protocol = served.proxy_protocol;
+    settings.listeners.values_mut().for_each(|it| it.proxy_protocol = None);
+    for (name, own) in served.listeners.iter().filter(|(_, it)| it.proxy_protocol.is_some()) {
+        settings.listeners.entry(name.clone()).or_default().proxy_protocol = own.proxy_protocol;
+    }
+}
+
+fn check_ports(settings: &EdgeSettings, spec: &GatewaySpec) -> Result<(), SettingError> {
     // The header comes before anything that selects a listener.
     let mut ports = BTreeMap::new();
     for listener in spec.listeners.iter().filter(|it| it.protocol != "UDP") {

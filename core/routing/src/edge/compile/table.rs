@@ -56,7 +56,7 @@ pub(super) fn build(
 fn without_hosts(listener: &CheckedListener<'_>) -> Option<EdgeListener> {
     let protocol = listener.protocol.filter(|_| listener.is_accepted())?;
     Some(EdgeListener {
-        name: listener.spec.name.clone(),
+        name: listener.name_in_table(),
         port: listener.spec.port.get(),
         protocol,
         hostname: listener.hostname.clone(),

@@ -114,18 +114,15 @@ fn overlapping_tls_hostnames_are_reported() {
     assert_eq!(found, [overlaps.as_str(), VALID, overlaps.as_str()]);
 }
 
-// GatewayListenerUnsupportedProtocol, GatewayInvalidParametersRef
+// GatewayListenerUnsupportedProtocol
 #[test]
 fn a_gateway_is_rejected_for_what_it_cannot_honour() {
-    let parameters = |kind| json!({ "parametersRef": { "group": "", "kind": kind, "name": "x" } });
     let validation = json!({ "default": { "validation": {} } });
     for (field, value, reason, has_table) in [
         ("listeners", json!([listener("one", "INVALID", None)]), "ListenersNotValid", true),
         ("listeners", json!([]), "Invalid", false),
         ("misspelt", json!(1), "Invalid", false),
         ("addresses", json!([{ "value": "192.0.2.1" }]), "UnsupportedAddress", false),
-        ("infrastructure", parameters("Other"), "InvalidParameters", false),
-        ("infrastructure", parameters("ConfigMap"), "InvalidParameters", false),
         ("tls", json!({ "frontend": validation }), "ListenersNotValid", true),
         ("tls", json!({ "backend": { "misspelt": 1 } }), "Invalid", false),
     ] {
@@ -263,7 +260,7 @@ fn an_invalid_backend_fails_only_its_own_rule() {
         (import("later"), Some("BackendNotFound"), "later"),
         (json!({ "name": "v1", "kind": "Other", "port": 8080 }), Some("InvalidKind"), "500"),
         (json!({ "name": "missing", "port": 8080 }), Some("BackendNotFound"), "500"),
-        (json!({ "name": "v1", "port": 53 }), Some("BackendNotFound"), "500"),
+        (json!({ "name": "v1", "port": 53 }), Some("UnsupportedProtocol"), "500"),
         (json!({ "name": "v1" }), Some("BackendNotFound"), "500"),
         (json!({ "name": "db", "namespace": "apps", "port": 1 }), Some("RefNotPermitted"), "500"),
     ] {

@@ -45,7 +45,10 @@ fn explain_path(snapshot: &Snapshot, port: u16, path: &str) -> Explanation {
     let mut import = prefix("/import", "unexported");
     import["backendRefs"][0]["group"] = json!("multicluster.x-k8s.io");
     import["backendRefs"][0]["kind"] = json!("ServiceImport");
-    let rules = json!([prefix("/v1", "v1"), prefix("/broken", "missing"), import]);
+    let mut guarded = prefix("/guarded", "v1");
+    let authorizer = json!({ "protocol": "HTTP", "backendRef": import["backendRefs"][0] });
+    guarded["filters"] = json!([{ "type": "ExternalAuth", "externalAuth": authorizer }]);
+    let rules = json!([prefix("/v1", "v1"), prefix("/broken", "missing"), import, guarded]);
     cluster.route(RouteKind::Http, "infra/route", json!({ "rules": rules }));
     let router = cluster.router();
     let endpoint = LocalEndpoint {
@@ -105,6 +108,7 @@ fn explain_reports_the_responses_of_the_edge_itself() {
         (false, 80, "/other", "RIA2014: no route matches"),
         (false, 80, "/broken", "RIA2007"),
         (false, 80, "/import", "RIA2007"),
+        (false, 80, "/guarded", "RIA2019: this cluster does not import the authorizer"),
         (false, 81, "/v1", "RIA2014: Gateway infra/edge has no accepted listener on port 81"),
     ] {
         let outcome = explain_path(&snapshot(drained), port, path).outcome;
