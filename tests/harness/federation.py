@@ -34,7 +34,7 @@ def write(path: Path, content: object) -> Path:
 
 
 def resource(kind: str, name: str, spec: Json, namespace: str = NAMESPACE) -> Json:
-    is_gateway_api = kind.endswith("Route") or kind == "Gateway"
+    is_gateway_api = kind.endswith("Route") or kind in ("Gateway", "ListenerSet")
     group = "gateway.networking.k8s.io/v1" if is_gateway_api else "rialto.dev/v1alpha1"
     metadata = {"namespace": namespace, "name": name}
     return {"apiVersion": group, "kind": kind, "metadata": metadata, "spec": spec}
