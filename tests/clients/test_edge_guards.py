@@ -2,13 +2,13 @@
 
 import base64
 import json
+import os
 import subprocess
 
 import pytest
 
 from clients.secured import annotated, curl, expect, route, secured
 from harness.federation import GATEWAY, NAMESPACE, kill, reference, resource, write
-from harness.processes import Address, accepts, wait_for
 
 WEB = 8080
 
@@ -61,9 +61,9 @@ def explain(site, url):
     return " ".join(rialto(site, "explain", "--gateway", f"{NAMESPACE}/{GATEWAY}", url).split())
 
 
-def restart(site, command, pid, port, **changes):
+def restart(site, command, pid, **changes):
     kill(pid)
-    wait_for("the process to end", lambda: not accepts(Address(site.home.host, port)))
+    os.waitpid(pid, 0)
     config = json.loads((site.directory / "home" / f"{command}.yaml").read_text())
     return site.federation.start(site.home, command, config | changes)
 
@@ -154,7 +154,7 @@ def test_keys_come_only_from_an_allowed_origin_and_may_rotate(site):
     expect(401, url, *bearer(site))
     site.wait_for_finding("`jwks.allowedOrigins` does not allow it")
     site.home.edge_pid = restart(
-        site, "edge", site.home.edge_pid, 80, jwks={"allowedOrigins": [origin]}
+        site, "edge", site.home.edge_pid, jwks={"allowedOrigins": [origin]}
     )
     expect(200, url, *bearer(site))
     write(site.directory / "keys", new_keys(site))
@@ -214,7 +214,7 @@ def test_routes_change_although_the_agent_started_with_a_bad_tls_policy(site):
     site.serve([route("before", "web", WEB)])
     expect(200, f"{site.http}/before")
     (site.policies / "bad.yaml").write_text("kind: [")
-    site.home.pid = restart(site, "node", site.home.pid, 9903)
+    site.home.pid = restart(site, "node", site.home.pid)
     site.serve([route("after", "web", WEB)])
     expect(200, f"{site.http}/after")
     assert curl(f"{site.http}/before").status == 404
