@@ -182,7 +182,7 @@ def test_check_and_explain_name_routes_that_serve_nobody(site):
     for text in ("HTTPRoute tests/broken", "ServiceImport tests/absent"):
         site.wait_for_finding(text)
         lines = [it for it in rialto(site, "check").splitlines() if text in it]
-        assert "fail" in lines[0].lower(), lines
+        assert "✕" in lines[0], lines
 
 
 def test_a_session_cookie_from_https_is_secure(site):
