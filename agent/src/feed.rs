@@ -335,6 +335,9 @@ impl TableSubscriber {
         let mut beat = HeartbeatTimer::default();
         let mut rounds = self.feed.probes.rounds();
         loop {
+            // An edge that has a local table gets its routes even while the agent can make none.
+            let has_table = self.sent.table.is_some()
+                || (self.sent.initial_position > (0, 0) && table.borrow().is_none());
             let reply = tokio::select! {
                 message = self.incoming.message() => {
                     beat.record_activity();
@@ -355,7 +358,7 @@ impl TableSubscriber {
                 },
                 // After the local table, so that the first routes have their endpoints.
                 message = self.edge.next(self.sent.format.unwrap_or_default()),
-                    if self.sent.table.is_some() => Some(message),
+                    if has_table => Some(message),
                 Ok(()) = rounds.changed(), if self.runs_probes() => {
                     Some(ToPart::Probe(rounds.borrow_and_update().clone()))
                 }

@@ -23,8 +23,8 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
 use rialto_routing::choose::CallError;
 use rialto_routing::edge::{
-    ClientLimiter, Destination, EdgeConnection, EdgeRouter, ListenerFaults, RouteLoss,
-    dead_backends, missing_imports,
+    ClientLimiter, Destination, EdgeConnection, EdgeRouter, ListenerFaults, RequestDecision,
+    RouteLoss, dead_backends, is_vital_import, missing_imports,
 };
 use rialto_routing::failure::refusal::Rejection;
 use rialto_types::edge::{BackendTarget, EdgeListener, EdgeSettings, EdgeTable, ListenerProtocol};
@@ -56,7 +56,7 @@ pub(crate) use accept::FRONTEND;
 use certificates::CertificateStore;
 pub use config::{EdgeConfig, EdgeTunnelConfig};
 pub(crate) use control::{EdgeControl, EdgeUpdate, explain, reload_certificates};
-use handshakes::{ClientChain, Handshakes};
+use handshakes::{ClientChain, HandshakeFailures, Handshakes};
 
 /// What the workers of an edge share. It outlives every table.
 #[derive(Debug)]
@@ -69,6 +69,7 @@ pub(crate) struct EdgeState {
     pub(crate) handshake_time_max: Duration,
     http: HttpConfig,
     pub(crate) certificates: CertificateStore,
+    handshake_failures: HandshakeFailures,
     limiter: Mutex<ClientLimiter>,
     is_stopping: AtomicBool,
     connections: Family<ListenerLabels, Counter>,
@@ -118,6 +119,7 @@ impl EdgeState {
             handshake_time_max: config.handshake_time_max,
             http: config.common().http,
             certificates: CertificateStore::default(),
+            handshake_failures: HandshakeFailures::default(),
             limiter: Mutex::default(),
             is_stopping: AtomicBool::new(false),
             connections: Family::default(),
@@ -252,12 +254,15 @@ impl EdgeView {
                  cluster does not import",
                 table.gateway
             );
-            Finding::new("edge routes", FindingLevel::Warning, text)
+            let is_vital = is_vital_import(table, service, port);
+            let level = if is_vital { FindingLevel::Failed } else { FindingLevel::Warning };
+            Finding::new("edge routes", level, text)
                 .with_fix("export the service with that port, or correct the route's `backendRefs`")
         };
         let missing = missing_imports(snapshot, table).into_iter().take(limits::EDGE_FINDINGS_MAX);
         let certificates = self.state.certificates.findings(identity::now());
         let owner = FindingOwner::Namespace(table.gateway.namespace.clone());
+        let certificates = certificates.into_iter().chain(self.state.handshake_failures.finding());
         let findings = unbound.chain(certificates).chain(missing.map(finding));
         let dead = dead_backends(local, table).into_iter().take(limits::EDGE_FINDINGS_MAX);
         let dead = dead.map(|service| {
@@ -307,6 +312,19 @@ impl EdgeView {
             return Ok(());
         }
         self.state.limiter.lock().admit_request(self.settings(), address, Instant::now())
+    }
+
+    /// Like [`Self::admit_request`], for the limits that depend on the listener and route.
+    fn admit_routed(
+        &self,
+        decision: &RequestDecision<'_>,
+        address: IpAddr,
+    ) -> Result<(), Duration> {
+        let rules = self.router.client_rules(decision);
+        if !rules.clone().any(|(_, it)| it.limits_rate()) {
+            return Ok(());
+        }
+        self.state.limiter.lock().admit_routed(rules, address, Instant::now())
     }
 }
 

@@ -263,7 +263,7 @@ fn an_invalid_backend_fails_only_its_own_rule() {
         (import("later"), Some("BackendNotFound"), "later"),
         (json!({ "name": "v1", "kind": "Other", "port": 8080 }), Some("InvalidKind"), "500"),
         (json!({ "name": "missing", "port": 8080 }), Some("BackendNotFound"), "500"),
-        (json!({ "name": "v1", "port": 53 }), Some("BackendNotFound"), "500"),
+        (json!({ "name": "v1", "port": 53 }), Some("UnsupportedProtocol"), "500"),
         (json!({ "name": "v1" }), Some("BackendNotFound"), "500"),
         (json!({ "name": "db", "namespace": "apps", "port": 1 }), Some("RefNotPermitted"), "500"),
     ] {
