@@ -103,7 +103,7 @@ def test_the_server_learns_its_caller_and_no_forged_one(site):
 
 
 def test_each_refusal_has_its_own_reason(site):
-    site.issue("expired", "ca", uri="spiffe://test/ns/tests/sa/shop")
+    site.issue("expired", None)
     command = "openssl x509 -days -1 -in {0} -out {0} -CA {2} -CAkey {3}"
     output_of(command.format(*site.files("expired"), *site.files("ca")).split())
     for call, finding in [
@@ -201,6 +201,10 @@ def test_between_strict_sidecars_no_packet_shows_the_payload(site):
     (chain,) = inbound["filter_chains"]
     chain["filter_chain_match"] = {"application_protocols": ["istio-http/1.1"]}
     chain |= sidecar_tls(site, "server", "Downstream", ["http/1.1"], require_client_certificate=True)
+    # As in Istio, other connections are not taken for HTTP. The health check makes one.
+    echo = typed("echo", "filters.network.echo.v3.Echo")
+    other = {"filters": [echo], "filter_chain_match": {"application_protocols": ["istio"]}}
+    inbound["filter_chains"].append(chain | other)
     resources = {
         "listeners": [http_listener(near, "gateway"), inbound],
         "clusters": [gateway, cluster("web", Address(site.home.host, WEB))],

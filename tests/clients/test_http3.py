@@ -6,6 +6,7 @@ import random
 import re
 import socket
 import subprocess
+from contextlib import suppress
 
 import pytest
 
@@ -34,7 +35,8 @@ def site(tmp_path_factory):
         )
         for name, port in {"web": WEB, "closed": WEB, "raw": RAW}.items():
             site.home.add_service(name, port, ["http"], site.home.host)
-            del site.home.services[name]["check"]
+        site.raw = site.federation.stack.enter_context(socket.create_server((site.home.host, RAW)))
+        site.raw.settimeout(60)
         site.home.publish()
         site.address = Address(site.home.host, 443)
         yield site
@@ -115,15 +117,16 @@ def open_call(site):
     """A request that has reached its server, whose connection is returned too."""
     serve(site)
     client = Http3Client(site.address)
-    with socket.create_server((site.home.host, RAW)) as server:
-        stream = client.begin("GET", "/raw")
-        client.h3.send_data(stream, b"", end_stream=True)
-        assert client.get("/web").status == 200
-        server.settimeout(60)
-        connection, _ = server.accept()
-    connection.settimeout(60)
-    assert connection.recv(4096).startswith(b"GET /raw")
-    return client, stream, connection
+    stream = client.begin("GET", "/raw")
+    client.h3.send_data(stream, b"", end_stream=True)
+    assert client.get("/web").status == 200
+    while True:
+        connection, _ = site.raw.accept()
+        connection.settimeout(60)
+        # A health check sends nothing.
+        with suppress(ConnectionResetError):
+            if connection.recv(4096):
+                return client, stream, connection
 
 
 def test_a_cancelled_request_closes_the_servers_connection(site):

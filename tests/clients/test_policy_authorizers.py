@@ -116,7 +116,7 @@ def test_a_denial_arrives_whole_and_is_neither_retried_nor_mirrored(site, author
 @pytest.mark.parametrize("has_endpoint", [True, False])
 def test_a_slow_authorizer_closes_the_service_and_its_fallback(site, authorizer, has_endpoint):
     def fallback(name):
-        spec = {"targetRefs": [reference(name)], "fallback": {"service": "other"}}
+        spec = {"targetRefs": [reference(name)], "fallback": {"backendRef": reference("other")}}
         return resource("TrafficPolicy", name, spec)
 
     urls = protect(site, authorizer, fallback, has_endpoint=has_endpoint).values()
@@ -127,6 +127,28 @@ def test_a_slow_authorizer_closes_the_service_and_its_fallback(site, authorizer,
         assert [it.status for it in pool.map(curl, [f"{url}/slow" for url in urls])] == [403, 403]
     assert arrived(site, "/slow") == []
     site.wait_for_finding(f"the authorizer tests/{authorizer.name} fails")
+
+
+def test_an_approved_request_still_fails_over(site, authorizer):
+    name = f"web-{authorizer.address.port}"
+    dying = Address(site.federation.host, WEB)
+    site.away.add_service(name, WEB, ["http"], dying.host)
+    order = resource("FailoverPolicy", name, {"targetRefs": [reference(name)], "order": ["away", "home"]})
+    with http_server(dying, lambda _: Response(body="away")):
+        site.away.publish()
+        url = protect(site, authorizer, lambda _: order)["home"]
+        wait_for("the preferred cluster", lambda: curl(url).body == "away")
+    assert curl(url, "-d", "order") == (200, "")
+    assert site.served[-1].body == b"order"
+
+
+def test_a_cluster_that_imports_on_request_gets_the_authorizer(site, authorizer):
+    site.federation.apply([site.home.resource(imports={"mode": "Requested"})])
+    try:
+        protect(site, authorizer)
+        assert authorizer.asked
+    finally:
+        site.federation.apply([site.home.resource()])
 
 
 def test_an_authorizer_that_needs_itself_or_is_gone_denies(site, authorizer):

@@ -49,8 +49,9 @@ impl Connection {
         config: &HttpConfig,
         budget: &MemoryBudget,
     ) -> io::Result<Self> {
+        // With some room, most requests above the limit get status 431 and a log line.
         let header_bytes_max =
-            (config.http2.header_bytes_max as usize).min(limits::HEADER_BYTES_MAX);
+            (2 * config.http2.header_bytes_max as usize).min(limits::HEADER_BYTES_MAX);
         let transport = Transport::new(quic.clone(), budget.clone(), header_bytes_max);
         let accepted = Rc::clone(&transport.accepted);
         let mut builder = h3::server::builder();

@@ -52,7 +52,10 @@ impl RequestBody {
             Some(_) | None => self.fill().await?,
         }
         let has_body = self.next != Part::Nothing;
-        if !has_body {
+        if has_body {
+            let length = request.headers().get(header::CONTENT_LENGTH);
+            self.windows.expect_body(length.and_then(|it| it.to_str().ok()?.parse().ok()));
+        } else {
             self.queue = FrameEncoder::default();
         }
         let pseudo = [
@@ -88,7 +91,6 @@ impl RequestBody {
     async fn fill(&mut self) -> io::Result<()> {
         while self.next == Part::Data {
             if let Some(mut data) = self.stream.recv_data().await.map_err(io::Error::other)? {
-                self.windows.on_received(data.remaining());
                 self.queue.push_data(&data.copy_to_bytes(data.remaining()));
                 return Ok(());
             }

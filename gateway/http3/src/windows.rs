@@ -22,8 +22,10 @@ impl Windows {
         Self { quic, receive: smallest(), send: smallest() }
     }
 
-    pub(crate) fn on_received(&self, bytes: usize) {
-        if let Some(size) = grow(&self.receive, 4 * bytes, limits::RECEIVE_WINDOW_BYTES_MAX) {
+    /// A body that waits unread must leave credit for other requests.
+    pub(crate) fn expect_body(&self, length: Option<usize>) {
+        let bytes = length.unwrap_or(usize::MAX).min(limits::STREAM_WINDOW_BYTES as usize);
+        if let Some(size) = grow(&self.receive, bytes, limits::RECEIVE_WINDOW_BYTES_MAX) {
             self.quic.set_receive_window(VarInt::from_u32(size));
         }
     }

@@ -155,10 +155,15 @@ impl AdmissionRequest<'_> {
         let Some(asked) = self.next_authorizer(&tables, flow) else { return Ok(()) };
         let decision = protocol.ask(asked, flow);
         let decision = hold(protocol, HoldReason::Authorizer, deadline, decision).await?;
-        let (request, response) = match decision.map_err(CallAbort::Rejected)? {
+        let (mut request, response) = match decision.map_err(CallAbort::Rejected)? {
             Decision::Allow { request, response } => (request, response),
             Decision::Deny(denial) => return Err(CallAbort::Denied(Box::new(denial))),
         };
+        // Only listed names can be removed where the authorizer is not asked.
+        let listed = &asked.authorizer.allowed_response_headers;
+        for fields in [&mut request.set, &mut request.add] {
+            fields.retain(|field| listed.iter().any(|it| it.eq_ignore_ascii_case(&field.name)));
+        }
         let (authorizer, service) = (asked.authorizer.clone(), asked.protected.clone());
         flow.approvals.borrow_mut().push(Approval { authorizer, service, request, response });
         Ok(())

@@ -63,6 +63,7 @@ async fn serve_connection(
     closed: CancellationToken,
 ) -> Result<(), &'static str> {
     let flows = &http.shared.flows;
+    (!flows.is_draining()).then_some(()).ok_or("draining")?;
     incoming.has_memory().then_some(()).ok_or("no_memory_for_http3")?;
     let _guard = flows.track(Side::Near).ok_or("too_many_flows")?;
     let (connection, client) =

@@ -455,7 +455,12 @@ async fn read_head(
             return Err(ExchangeError::BadResponse(CodecError::UnexpectedUpgrade));
         }
         if !head.is_interim() {
-            return Ok(head);
+            let may_be_refusal = options.accept_timeout.is_some() && !head.is_persistent();
+            let refusal = may_be_refusal
+                .then(|| head.headers().value(StreamRefusal::HEADER.as_bytes()))
+                .flatten();
+            let refusal = refusal.and_then(StreamRefusal::from_header);
+            return refusal.map_or(Ok(head), |it| Err(ExchangeError::Refused(it)));
         }
         progress.handle_interim_response(options.observer);
         if options.request.client_version != HttpVersion::Http10 {

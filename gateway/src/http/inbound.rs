@@ -236,6 +236,7 @@ impl InboundHttpStream<'_> {
             source.stream.stop(ResetCode::Cancelled);
             return send_local_response(flow, head, sink, denial.into()).await;
         }
+        let is_undelivered = matches!(abort, CallAbort::Rejected(_));
         let rejection = abort.into_rejection();
         // An older gateway would make neither `Retry-After` nor a 401 out of a refusal.
         let is_new = rejection.retry_after.is_some() || rejection.code == Code::JwtRequired;
@@ -253,7 +254,16 @@ impl InboundHttpStream<'_> {
         if !is_accepted {
             sink.defer(OpenResponse::Accepted.encode());
         }
-        send_local_response(flow, head, sink, rejection.into()).await
+        let mut reply = LocalResponse::from(rejection.clone());
+        if is_undelivered
+            && !flow.approvals.borrow().is_empty()
+            && reply.code != Code::ClientDenied
+            && http.shared.pool.supports(peer, Format::NINTH)
+        {
+            let value = StreamRefusal::from(rejection).to_header();
+            reply.headers.push(HeaderField { name: StreamRefusal::HEADER.into(), value });
+        }
+        send_local_response(flow, head, sink, reply).await
     }
 }
 

@@ -53,6 +53,13 @@ pub(super) fn check(state: &State, resource: &Resource, problems: &mut Vec<Probl
             let detail =
                 format!("{service} is routed to {open}, which every caller can call directly");
             warn(detail, "add them to `targetRefs`");
+        } else if let Some(backend) =
+            backends(state, service).iter().find(|it| is_laxer(state, it, &resource.spec))
+        {
+            let detail = format!(
+                "{service} is routed to {backend}, whose own callers skip its requirements"
+            );
+            warn(detail, "add it to `targetRefs`");
         }
     }
 }
@@ -60,7 +67,7 @@ pub(super) fn check(state: &State, resource: &Resource, problems: &mut Vec<Probl
 /// The exported services in a Guardrail's scope whose callers it cannot restrict.
 fn unguarded(state: &State, spec: &GuardrailSpec) -> impl Iterator<Item = Problem> {
     let (mut headless, mut without_tenant) = (Vec::new(), Vec::new());
-    let restricts = spec.deny_by_default || spec.isolation.is_some();
+    let restricts = spec.deny_by_default || spec.require_certificate || spec.isolation.is_some();
     let covered = restricts.then(|| state.services()).into_iter().flatten().filter(|it| {
         covers(state, &spec.scope, &Location::Namespace(it.namespace.clone()))
             && state.is_exported(it)
@@ -99,4 +106,13 @@ fn is_open(state: &State, service: &ServiceName) -> bool {
     state.is_exported(service)
         && !guardrails.iter().any(|(_, spec)| spec.deny_by_default)
         && access::compile(state, service).is_none()
+}
+
+/// Whether a backend lacks a requirement of its parent's policy.
+fn is_laxer(state: &State, backend: &ServiceName, policy: &Spec) -> bool {
+    let Spec::AccessPolicy(spec) = policy else { return false };
+    let own = || access::compile(state, backend).map(|it| it.requirements).unwrap_or_default();
+    (spec.require_certificate && own().certificate.is_none())
+        || (spec.forward_caller && own().caller_header.is_none())
+        || (spec.authorizer.is_some() && own().authorizers.is_empty())
 }

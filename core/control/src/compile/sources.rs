@@ -52,6 +52,8 @@ pub struct Compilation {
     closed: Map<ServiceName, ()>,
     /// For each service, the others whose routes or fallbacks lead to it.
     parents: Map<ServiceName, BTreeSet<ServiceName>>,
+    /// For each authorizer, how often access entries name it.
+    authorizers: Map<ServiceName, usize>,
 }
 
 /// An entry that is the same in all clusters, with its name.
@@ -131,6 +133,7 @@ impl Compilation {
         }
         compiled.compile_policies([routes, access, traffic], problems);
         compiled.index_parents(before);
+        compiled.index_authorizers(before);
         for hostname in hosts {
             let entry = state.host_entry(&hostname).map(SnapshotEntry::Host);
             set_entry(&mut compiled.hosts, hostname, entry);

@@ -380,6 +380,13 @@ impl EdgeRouter {
         if listener.protocol.is_http() {
             trace_rate("each address", settings.rate_per_address(), trace);
         }
+        if settings.http3 && listener.protocol == ListenerProtocol::Https {
+            let text = std::fmt::from_fn(|f| match self.table.http3_ports().contains(port) {
+                true => write!(f, "UDP port {port} serves HTTP/3"),
+                false => write!(f, "no HTTP/3: port {port} has `proxy-protocol` or a UDP listener"),
+            });
+            trace.step(Stage::Listener, format_args!("{text}"));
+        }
         settings
             .client_rules(name)
             .try_for_each(|(_, it)| check_client(it, listener, connection, trace))

@@ -19,7 +19,7 @@ use rialto_types::error::Code;
 use rialto_types::format::Format;
 use tokio::time::Instant;
 
-use super::{ClientInfo, Outcome, Request, ask_for_policy};
+use super::{ClientInfo, Outcome, Request, SidePurpose, ask_for_policy};
 use crate::call::outbound::{self, PeerAttempt, PeerProtocol, RetryContext};
 use crate::call::{
     AttemptError, CallAbort, CallProtocol, EndpointAttempt, HoldReason, PendingDecision,
@@ -131,6 +131,12 @@ impl<R: ChunkSource, W: ChunkSink> CallProtocol for OutboundRequest<'_, '_, '_, 
     }
 
     fn ask(&self, asked: AuthorizerRef<'_>, flow: &FlowInfo) -> PendingDecision {
+        if self.staged.side == Some(SidePurpose::Authorization) {
+            let text = "an authorizer cannot have an authorizer";
+            return Box::pin(async move {
+                Err(Rejection::new(Code::ClientDenied, "nested_authorizer", text))
+            });
+        }
         ask_for_policy(self.staged.http, asked, self.staged.head, flow)
     }
 

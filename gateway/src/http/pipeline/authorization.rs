@@ -136,7 +136,11 @@ pub(crate) fn ask_for_policy(
 
     let (http, tables) = (Rc::clone(http), http.shared.tables.current());
     let (service, port) = (authorizer.service.clone(), authorizer.port.get());
-    let identity = asking_identity(&tables.local.cluster, &protected.namespace);
+    // Peers let a frontend assert no identity but its own.
+    let identity = match &tables.frontend {
+        Some(frontend) => frontend.caller().clone(),
+        None => asking_identity(&tables.local.cluster, &protected.namespace),
+    };
     Box::pin(async move {
         let request =
             request.map_err(|it| Rejection::new(Code::ClientDenied, it.label(), it.to_string()))?;

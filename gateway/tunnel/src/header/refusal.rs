@@ -15,6 +15,19 @@ pub struct StreamRefusal {
 }
 
 impl StreamRefusal {
+    /// Carries a refusal in an HTTP response, for a request that was accepted to wait for an
+    /// authorizer and then found no endpoint or capacity.
+    pub const HEADER: &str = "rialto-refused";
+
+    pub fn to_header(&self) -> String {
+        format!("{} {}", self.code.number(), self.reason.replace(char::is_control, " "))
+    }
+
+    pub fn from_header(value: &[u8]) -> Option<Self> {
+        let (number, reason) = str::from_utf8(value).ok()?.split_once(' ')?;
+        Some(Self::new(RefusalCode::from_number(number.parse().ok()?), reason))
+    }
+
     pub fn new(code: RefusalCode, reason: impl Into<String>) -> Self {
         Self { code, reason: reason.into(), retry_after_ms: None }
     }

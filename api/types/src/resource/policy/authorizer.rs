@@ -27,7 +27,7 @@ pub struct ExternalAuthorizer {
     /// HTTP, and all for gRPC.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub allowed_headers: Vec<String>,
-    /// The authorizer's headers that the service gets; all by default. A caller's own headers of
+    /// The authorizer's headers that the service gets; none by default. A caller's own headers of
     /// the listed names are removed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub allowed_response_headers: Vec<String>,

@@ -1,8 +1,8 @@
 //! Selects the services in the snapshot of a cluster that imports on demand.
 //!
-//! Services that routes, mirrors, fallbacks or authorizers connect are selected together. A source
-//! gateway needs a service's backends, and a destination gateway needs the policies of a backend's
-//! parent. Only the imported ones among them get addresses.
+//! Services that routes, mirrors or fallbacks connect are selected together. A source gateway needs
+//! a service's backends, and a destination gateway needs the policies of a backend's parent. Only
+//! the imported ones among them get addresses. Authorizers are selected everywhere.
 
 use std::collections::BTreeSet;
 
@@ -52,6 +52,7 @@ impl Compilation {
         };
         selected.retain(|it| self.services.contains_key(it) && self.is_imported(cluster, it));
         if cluster.spec.imports.is_on_demand() {
+            selected.extend(self.authorizers.keys().cloned());
             selected = self.with_connected(selected);
             selected.retain(|name| cluster.has_namespace(&name.namespace));
         }
@@ -68,12 +69,16 @@ impl Compilation {
         mut changed: BTreeSet<ServiceName>,
     ) -> Vec<(ServiceName, bool)> {
         changed.extend(self.state.changed_demand(&before.state, cluster.name));
+        changed.extend(
+            self.authorizers.diff_since(&before.authorizers).into_iter().map(|it| it.key.clone()),
+        );
         let mut open = self.with_connected(before.with_connected(changed));
         let mut decided = Vec::new();
         while let Some(first) = open.pop_first() {
             let group = self.with_connected(BTreeSet::from([first]));
             let is_imported = |it| self.services.contains_key(it) && self.is_imported(cluster, it);
-            let is_selected = group.iter().any(is_imported);
+            let is_selected =
+                group.iter().any(|it| is_imported(it) || self.authorizers.contains_key(it));
             for service in group {
                 open.remove(&service);
                 if cluster.has_namespace(&service.namespace) {
@@ -107,18 +112,38 @@ impl Compilation {
             Some(SnapshotEntry::Traffic(traffic)) => Some(&**traffic),
             Some(_) | None => None,
         };
-        let authorizers = match self.access.get(service).map(|it| &*it.entry) {
+        call_targets(route, traffic)
+    }
+
+    fn authorizers_of(
+        &self,
+        service: &ServiceName,
+    ) -> impl Iterator<Item = &ServiceName> + use<'_> {
+        let named = match self.access.get(service).map(|it| &*it.entry) {
             Some(SnapshotEntry::Access(entry)) => &entry.requirements.authorizers[..],
             Some(_) | None => &[],
         };
-        call_targets(route, traffic).chain(authorizers.iter().map(|it| &it.value.service))
+        named.iter().map(|it| &it.value.service)
     }
 
-    /// Updates `parents` for the entries that differ from those in `before`.
+    pub(super) fn index_authorizers(&mut self, before: &Self) {
+        let mut counts = self.authorizers.clone();
+        for service in self.access.diff_since(&before.access).into_iter().map(|it| it.key) {
+            self.authorizers_of(service).for_each(|it| *counts.get_or_default(it) += 1);
+            for authorizer in before.authorizers_of(service) {
+                match counts.get_or_default(authorizer) {
+                    count @ 2.. => *count -= 1,
+                    _ => _ = counts.remove(authorizer),
+                }
+            }
+        }
+        self.authorizers = counts;
+    }
+
+    /// Updates `parents` for the routes and traffic entries that differ from those in `before`.
     pub(super) fn index_parents(&mut self, before: &Self) {
         let routes = self.routes.diff_since(&before.routes);
         let differences = routes.into_iter().chain(self.traffic.diff_since(&before.traffic));
-        let differences = differences.chain(self.access.diff_since(&before.access));
         let mut parents = self.parents.clone();
         for parent in differences.map(|it| it.key) {
             for target in before.targets_of(parent) {
