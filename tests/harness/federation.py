@@ -6,7 +6,7 @@ import re
 import signal
 import urllib.request
 import uuid
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
 from functools import partial
@@ -176,14 +176,19 @@ class Federation:
         self.start_node(cluster, node_config(cluster, self.directory / name), binary)
         return cluster
 
-    def join_by_relay(self, relay: Cluster, home: Cluster) -> Cluster:
+    def join_by_relay(
+        self,
+        relay: Cluster,
+        home: Cluster,
+        configure: Callable[[Cluster, Path], Json] | None = None,
+    ) -> Cluster:
         """Starts a cluster whose packets to and from `home` are dropped, so it needs the relay."""
         self.apply([relay.resource(relay=True)])
         cluster = self.declare("by-relay", "quic")
         pairs = f"{cluster.host} . {home.host}, {home.host} . {cluster.host}"
         rule = f"ip saddr . ip daddr {{ {pairs} }} drop"
         self.stack.enter_context(firewall("filter hook input", rule))
-        self.start_node(cluster, node_config(cluster, self.directory / cluster.name))
+        self.start_node(cluster, (configure or node_config)(cluster, self.directory / cluster.name))
         return cluster
 
     @contextmanager

@@ -5,17 +5,27 @@ import itertools
 from collections.abc import Iterable, Iterator
 
 from model import judge
-from model.features import PROBES, TARGETS, Probe
+from model.features import APPROVING, PROBES, TARGETS, Probe
 from model.judge import Verdict
 from model.world import COMPONENTS, VERBS, Step, World
 
 # A dimension and its value, such as `way=alias`.
 Pair = tuple[str, str]
-GUARDRAIL_FIELDS = ("denyByDefault", "isolation", "gateways", "requireCallers", "limits")
+GUARDRAIL_FIELDS = (
+    *("denyByDefault", "isolation", "gateways"),
+    *("requireCallers", "requireCertificate", "limits"),
+)
+REQUIREMENTS = ("requireCertificate", "forwardCaller")
+SECURITY = (
+    *(*REQUIREMENTS, "authorizer-approves", "authorizer-refuses", "exceptPaths"),
+    *("backend-tls-valid", "backend-tls-wrong-name", "address-rule"),
+)
 POLICIES = (
     *("none", "ALLOW", "DENY", "audit", "jwt", "everybody", "without-from", "rate-limit"),
+    *SECURITY,
     *(f"guardrail-{it}" for it in GUARDRAIL_FIELDS),
 )
+REACHED = (Verdict.SERVED, Verdict.WRONG_ADDRESS, Verdict.WRONG_NAME)
 CHANGES = (
     *("create", "edit", "empty", "move", "unexport"),
     *(f"restart-{it}" for it in COMPONENTS),
@@ -44,11 +54,19 @@ def policies_on(world: World, service: str) -> Iterator[str]:
         yield policy["action"]
         if "jwt" in policy:
             yield "jwt"
+        yield from (it for it in REQUIREMENTS if it in policy)
+        if authorizer := policy.get("authorizer"):
+            yield "authorizer-approves" if authorizer["path"] == APPROVING else "authorizer-refuses"
+            yield from {"exceptPaths"} & set(authorizer)
         for rule in policy.get("rules", []):
             if "from" not in rule:
                 yield "without-from"
             elif {"everybody": True} in rule["from"]:
                 yield "everybody"
+    if world.is_changed("backend-tls", service):
+        yield f"backend-tls-{world.setting('backend-tls', service)}"
+    if world.is_changed("clients", service):
+        yield "address-rule"
     if judge.policies(world, "TrafficPolicy", service):
         yield "rate-limit"
     for guardrail in judge.guardrails(world, service).values():
@@ -59,6 +77,7 @@ def policies_on(world: World, service: str) -> Iterator[str]:
 def pairs_of(probe: Probe, policies: Iterable[str], changes: Iterable[str]) -> set[Pair]:
     call = [f"way={probe.way.value}", f"protocol={probe.protocol}"]
     call += [f"caller={probe.caller}", f"origin={probe.origin}"]
+    call += ["port=callerTls"] * probe.has_certificate
     dimensions = [[it] for it in call]
     dimensions += [[f"policy={it}" for it in policies], [f"change={it}" for it in changes]]
     return {(a, b) for one, two in itertools.combinations(dimensions, 2) for a in one for b in two}
@@ -88,9 +107,7 @@ class Coverage:
         for probe in probes:
             pairs = pairs_of(probe, frozenset(policies[probe.target] or ["none"]), change)
             verdicts = (judge.verdict(it, probe) for it in (before, after))
-            if not pairs <= self.seen and any(
-                it is Verdict.SERVED or it.is_denial for it in verdicts
-            ):
+            if not pairs <= self.seen and any(it in REACHED or it.is_refusal for it in verdicts):
                 yield pairs
 
     def missing(self) -> list[str]:

@@ -1,4 +1,4 @@
-"""An end user's token and the edges' certificates, made with OpenSSL."""
+"""An end user's token and all certificates, made with OpenSSL."""
 
 import base64
 import json
@@ -7,9 +7,12 @@ import subprocess
 import time
 from pathlib import Path
 
+from model.features import NAMESPACES
 from model.judge import CLAIMS
 
 DAY_SECONDS = 86_400
+TRUST_DOMAIN, SERVER_NAME = "cluster.local", "server.test"
+NEW_CERTIFICATE = "req -x509 -newkey ed25519 -nodes -subj /CN={0} -keyout {0}.key -out {0}.crt"
 
 
 def encoded(data: bytes) -> str:
@@ -37,6 +40,27 @@ class Credentials:
         self.key = (directory / "tls.key").read_text()
         self.certificates = {"valid": self.certificate(2120), "expired": self.certificate(2021)}
         self.client = ssl.create_default_context(cadata=self.certificates["valid"])
+
+        self.openssl(NEW_CERTIFICATE.format("ca") + " -addext keyUsage=keyCertSign")
+        self.ca = directory / "ca.crt"
+        # For endpoints, and for the gateways' `callerTls` ports.
+        self.server = self.issue("server", f"DNS:{SERVER_NAME}")
+        self.endpoints = {it: ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER) for it in ("h2", "http/1.1")}
+        for protocol, context in self.endpoints.items():
+            context.load_cert_chain(*self.server)
+            context.set_alpn_protocols([protocol])
+        self.callers = {it: ssl.create_default_context(cafile=self.ca) for it in NAMESPACES}
+        for namespace, context in self.callers.items():
+            identity = f"spiffe://{TRUST_DOMAIN}/ns/{namespace}/sa/client"
+            context.load_cert_chain(*self.issue(namespace, f"URI:{identity}"))
+            context.check_hostname = False
+
+    def issue(self, name: str, alternative_name: str) -> tuple[str, str]:
+        self.openssl(
+            f"{NEW_CERTIFICATE.format(name)} -CA ca.crt -CAkey ca.key"
+            f" -addext basicConstraints=CA:FALSE -addext subjectAltName={alternative_name}"
+        )
+        return f"{self.directory / name}.crt", f"{self.directory / name}.key"
 
     def certificate(self, last_year: int) -> str:
         """Only `openssl ca` sets dates in the past in every version."""

@@ -12,7 +12,7 @@ from pathlib import Path
 from harness.federation import ADMIN_PORTS, Cluster, Federation, Json, node_config, write
 from harness.processes import PATIENCE_SECONDS, output_of, running, wait_for
 from model import documents
-from model.credentials import Credentials
+from model.credentials import TRUST_DOMAIN, Credentials
 from model.features import AWAY, GATEWAYS, HOME, RELAYED, TARGETS, Probe, name_of, namespace_of
 from model.world import SETTINGS, Step, World
 
@@ -47,7 +47,7 @@ class Deployment:
         # The revision before each write of `World.history`.
         self.revisions: list[str] = []
         home, away = federation.declare(HOME, "auto"), federation.declare(AWAY, "auto")
-        relayed = federation.join_by_relay(away, home)
+        relayed = federation.join_by_relay(away, home, self.node_config)
         self.clusters = {HOME: home, AWAY: away, RELAYED: relayed}
         world = World()
         self.write_files(world)
@@ -63,9 +63,22 @@ class Deployment:
         self.converge(world)
         self.back_up()
 
+    def node_config(self, cluster: Cluster, home: Path) -> Json:
+        config = node_config(cluster, home)
+        config["gateway"]["callerTls"] = {
+            "listen": f"{cluster.host}:{documents.CALLER_TLS_PORT}",
+            "certificateFile": self.credentials.server[0],
+            "keyFile": self.credentials.server[1],
+            "caFile": str(self.credentials.ca),
+            "trustDomain": TRUST_DOMAIN,
+        }
+        return config
+
     def start_cluster(self, cluster: Cluster) -> None:
         home = self.directory / cluster.name
-        config = node_config(cluster, home)
+        config = self.node_config(cluster, home)
+        if cluster.name == HOME:
+            config["agent"]["backendTls"] = {"objects": str(home / "backend-tls")}
         config["gateway"] |= QUICK_STOP
         files = {"objects": str(home / "objects"), "certificates": str(home / "tls")}
         config["agent"]["edge"] = files
@@ -97,6 +110,8 @@ class Deployment:
     def write_files(self, world: World) -> None:
         for name, cluster in self.clusters.items():
             replace_text(cluster.registry, json.dumps(documents.registry(world, name)))
+        objects = map(json.dumps, documents.backend_tls(world, self.credentials.ca.read_text()))
+        replace_text(self.directory / HOME / "backend-tls" / "all.yaml", "\n---\n".join(objects))
         for name, gateway in GATEWAYS.items():
             site = self.directory / name / "tls" / namespace_of(gateway) / "site"
             replace_text(site / "tls.key", self.credentials.key)

@@ -1,12 +1,16 @@
 """A world as the files that Rialto reads."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 
+from clients.secured import annotated
 from clients.ways import route_kind
 from harness.federation import Json, reference, resource
+from model.credentials import SERVER_NAME
 from model.features import (
+    AUTHORIZER,
     AWAY,
     CALLERS,
+    EDGE_TLS,
     GATEWAYS,
     HEADLESS,
     HOME,
@@ -15,6 +19,7 @@ from model.features import (
     OUTSIDE,
     PORTS,
     PROBES,
+    TARGETS,
     VACANT,
     Probe,
     Way,
@@ -26,6 +31,8 @@ from model.features import (
 from model.world import World
 
 HTTP_PORT, HTTPS_PORT, FIRST_OTHER_PORT = 8080, 8443, 8100
+CALLER_TLS_PORT = 9444
+AUTHORIZER_HOST = "127.0.8.1"
 
 
 def source_of(caller: str) -> str:
@@ -68,7 +75,7 @@ def service(name: str, addresses: list[str]) -> Json:
 
 
 def registry(world: World, cluster: str) -> Json:
-    services = []
+    services = [service(AUTHORIZER, [AUTHORIZER_HOST])] if cluster in (HOME, AWAY) else []
     if cluster == HOME:
         for target in (*ORDINARY, HEADLESS):
             addresses = {
@@ -90,6 +97,37 @@ def registry(world: World, cluster: str) -> Json:
     return {"allowLoopback": True, "services": services, "callers": callers}
 
 
+def backend_tls(world: World, ca: str) -> Iterator[Json]:
+    for target in TARGETS:
+        metadata = {"namespace": namespace_of(target), "name": name_of(target)}
+        yield {
+            "apiVersion": "v1",
+            "kind": "ConfigMap",
+            "metadata": metadata,
+            "data": {"ca.crt": ca},
+        }
+        if world.is_changed("backend-tls", target):
+            is_valid = world.setting("backend-tls", target) == "valid"
+            validation = {
+                "hostname": SERVER_NAME if is_valid else "other.test",
+                "caCertificateRefs": [{"group": "", "kind": "ConfigMap", "name": name_of(target)}],
+            }
+            yield {
+                "apiVersion": "gateway.networking.k8s.io/v1",
+                "kind": "BackendTLSPolicy",
+                "metadata": metadata,
+                "spec": {"targetRefs": [reference(name_of(target))], "validation": validation},
+            }
+
+
+def address_rule(world: World, subject: str) -> dict[str, str]:
+    if not world.is_changed("clients", subject):
+        return {}
+    action, whom = world.setting("clients", subject).split("-")
+    ranges = "192.0.2.0/24" + (f",{source_of(OUTSIDE)}" if whom == "caller" else "")
+    return {"allowed-clients" if action == "allow" else "denied-clients": ranges}
+
+
 def decoy_of(target: str) -> str:
     """The endpoint of a target's fronts."""
     return f"{endpoint_of(target)}1"
@@ -105,7 +143,7 @@ SITES = sorted({site_of(it) for it in PROBES if it.caller == OUTSIDE})
 
 def edge_port_of(probe: Probe) -> int:
     if probe.request.has_requests:
-        return HTTPS_PORT if probe.protocol == "https" else HTTP_PORT
+        return HTTPS_PORT if probe.protocol in EDGE_TLS else HTTP_PORT
     return FIRST_OTHER_PORT + SITES.index(site_of(probe))
 
 
@@ -121,7 +159,8 @@ def edge_objects(world: World, cluster: str, probes: Iterable[Probe]) -> list[Js
         if (probe.caller, probe.origin) == (OUTSIDE, cluster):
             ports.setdefault(edge_port_of(probe), {"protocol": probe.protocol.upper()})
             if not world.is_changed("edge-routes", probe.target):
-                routes[site_of(probe)] = edge_route(probe, parent)
+                settings = address_rule(world, probe.target)
+                routes[site_of(probe)] = annotated(edge_route(probe, parent), settings)
     if world.is_changed("other-route", cluster):
         backend = reference(name_of(VACANT)) | {"port": PORTS["grpc"]}
         rule = {"matches": [{"headers": [{"name": "x", "value": "y"}]}], "backendRefs": [backend]}
@@ -134,7 +173,8 @@ def edge_objects(world: World, cluster: str, probes: Iterable[Probe]) -> list[Js
         for copy in ("ab" if world.is_changed("listeners", cluster) else "a")
     ]
     spec = {"gatewayClassName": "rialto", "listeners": listeners}
-    return [resource("Gateway", name, spec, namespace), *routes.values()]
+    settings = {"http3": "true"} | address_rule(world, cluster)
+    return [annotated(resource("Gateway", name, spec, namespace), settings), *routes.values()]
 
 
 def edge_route(probe: Probe, parent: Json) -> Json:

@@ -36,6 +36,9 @@ HEADLESS, EXTERNAL = "shop/db", "bank/partner"
 TARGETS = (*ORDINARY, HEADLESS, EXTERNAL)
 # An exported service without endpoints.
 VACANT = "shop/vacant"
+# It is in no workspace, and decides by a policy's `authorizer.path`.
+AUTHORIZER = "auth/authorizer"
+APPROVING, REFUSING = "/approve", "/refuse"
 
 NAMESPACES = ("shop", "cart", "bank")
 # A workload of each namespace, one that its agent does not know, and a client of an edge.
@@ -43,8 +46,10 @@ UNKNOWN, OUTSIDE = "unknown", "outside"
 CALLERS = (*NAMESPACES, UNKNOWN, OUTSIDE)
 
 PORTS = {"http": 910, "http2": 911, "grpc": 912, "tcp": 913, "udp": 914}
+# Only an edge's HTTPS listener has these.
+EDGE_TLS = ("https", "http3")
 PROTOCOLS = {it.name: it for it in ways.PROTOCOLS[:6]} | {
-    "https": Protocol("https", "http", "http1", "GET")
+    it: Protocol(it, "http", "http1", "GET") for it in EDGE_TLS
 }
 PATHS = ("/public/a", "/admin/a")
 
@@ -78,20 +83,23 @@ class Probe:
     protocol: str
     caller: str
     origin: str
+    # Whether it calls the gateway's `callerTls` port.
+    has_certificate: bool = False
     path: str = PATHS[0]
     has_jwt: bool = False
 
     def __str__(self) -> str:
         words = [self.target, self.way.value, self.protocol, f"{self.caller}@{self.origin}"]
-        return " ".join([*words, self.path] + ["jwt"] * self.has_jwt)
+        credentials = ["certificate"] * self.has_certificate + ["jwt"] * self.has_jwt
+        return " ".join([*words, self.path, *credentials])
 
     @staticmethod
     def parse(text: str) -> "Probe":
         target, way, protocol, caller, origin, path, *rest = text.replace("@", " ").split()
-        probe = Probe(target, Way(way), protocol, caller, origin)
-        if probe not in PROBES or rest not in ([], ["jwt"]):
+        probe = Probe(target, Way(way), protocol, caller, origin, "certificate" in rest)
+        if probe not in PROBES or set(rest) - {"certificate", "jwt"}:
             raise ValueError("there is no such call")
-        return replace(probe, path=path, has_jwt=bool(rest))
+        return replace(probe, path=path, has_jwt="jwt" in rest)
 
     @functools.cached_property
     def request(self) -> Protocol:
@@ -125,7 +133,11 @@ class Probe:
 
     def is_possible(self) -> bool:
         is_outside = self.caller == OUTSIDE
-        if self.origin not in GATEWAYS if is_outside else self.protocol == "https":
+        if self.origin not in GATEWAYS if is_outside else self.protocol in EDGE_TLS:
+            return False
+        if self.has_certificate and (
+            self.caller not in NAMESPACES or self.protocol == "udp" or self.way is Way.ENDPOINT_IP
+        ):
             return False
         is_ordinary = self.target in ORDINARY
         match self.way:
@@ -147,7 +159,7 @@ class Probe:
                 return is_ordinary and self.request.has_requests
 
 
-COMBINATIONS = itertools.product(TARGETS, Way, PROTOCOLS, CALLERS, CLUSTERS)
+COMBINATIONS = itertools.product(TARGETS, Way, PROTOCOLS, CALLERS, CLUSTERS, (False, True))
 PROBES = [it for it in itertools.starmap(Probe, COMBINATIONS) if it.is_possible()]
 
 

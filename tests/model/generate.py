@@ -8,6 +8,8 @@ from harness.federation import Json
 from model import judge
 from model.coverage import Coverage, pairs_of, valid_pairs
 from model.features import (
+    APPROVING,
+    AUTHORIZER,
     CLUSTERS,
     EXTERNAL,
     GATEWAYS,
@@ -15,7 +17,9 @@ from model.features import (
     NAMESPACES,
     ORDINARY,
     PATHS,
+    PORTS,
     PROBES,
+    REFUSING,
     TARGETS,
     VACANT,
     Probe,
@@ -28,8 +32,6 @@ from model.world import COMPONENTS, SETTINGS, TENANTS, Step, World, initial_obje
 
 Weights = dict[Callable[[], Step], float]
 STEPS = 30
-# A short walk that has every way in; test_model.py says what else it must have.
-GATE_SEED, GATE_STEPS = 559, 16
 PROBES_PER_WAY = 4
 # Steps that are drawn in search of one that covers a new pair.
 CANDIDATES = 60
@@ -93,8 +95,8 @@ class Generator:
         verdicts = [judge.verdict(before, it) for it in self.probes]
         # Where no call is served, a further step shows little.
         closed = 1 - verdicts.count(judge.Verdict.SERVED) / len(verdicts)
-        weights: Weights = {self.access_policy: 5, self.guardrail: 4, self.traffic_policy: 1.5}
-        weights |= {self.emptied: 3, self.workspace: 3, self.way: 3, self.setting: 7}
+        weights: Weights = {self.access_policy: 7, self.guardrail: 4, self.traffic_policy: 1.5}
+        weights |= {self.emptied: 3, self.workspace: 3, self.way: 3, self.setting: 9}
         weights |= {self.operation: 6, self.repair: 2 + 30 * closed**2}
         count = CANDIDATES if self.chance(0.5) and self.planned.seen != valid_pairs() else 1
         for _ in range(count):
@@ -124,10 +126,23 @@ class Generator:
             if action == "DENY" or self.chance(0.5):
                 for rule in rules:
                     rule["claims"] = [{"name": "sub", "values": self.some(["ann", "bob"])}]
-        if self.chance(0.15):
+        if self.chance(0.4):
+            spec |= self.requirements()
+            # Requirements show only in calls that the rules allow.
+            if action == "ALLOW" and self.chance(0.6):
+                rules.append({"from": [{"everybody": True}]})
+        if "authorizer" not in spec and self.chance(0.15):
             spec["mode"] = "Audit"
         key = f"AccessPolicy/{namespace_of(service)}/{self.random.choice(['one', 'two'])}"
         return Step("apply", key, spec | ({"rules": rules} if rules else {}))
+
+    def requirements(self) -> Json:
+        authorizer: Json = {"service": AUTHORIZER, "port": PORTS["http"], "protocol": "HTTP"}
+        authorizer["path"] = self.random.choice([APPROVING, REFUSING])
+        if self.chance(0.5):
+            authorizer["exceptPaths"] = self.some(["/public/*", PATHS[1]])
+        fields = {"requireCertificate": True, "forwardCaller": True, "authorizer": authorizer}
+        return {it: fields[it] for it in self.some(list(fields))}
 
     def rule(self) -> Json:
         rule: Json = {}
@@ -179,6 +194,7 @@ class Generator:
             {"isolation": {"exceptWorkspaces": self.some(NAMESPACES)}},
             {"gateways": self.some(list(GATEWAYS.values()))},
             {"requireCallers": True},
+            {"requireCertificate": True},
             self.limits(),
         ]
         spec: Json = {"scope": scope}
@@ -209,8 +225,10 @@ class Generator:
         return Step("delete", key)
 
     def setting(self) -> Step:
-        name = self.random.choice([*SETTINGS, "export", "export", "export", "endpoints"])
+        name = self.random.choice([*SETTINGS, *["export"] * 3, "endpoints", "backend-tls"])
         value = self.random.choice(SETTINGS[name][1:])
+        if name == "backend-tls" or (name == "clients" and self.chance(0.6)):
+            return Step(name, self.random.choice(self.targets), value)
         possible = ORDINARY if value == "foreign" else set(TARGETS) - {EXTERNAL}
         target = self.random.choice([it for it in self.targets if it in possible])
         return Step(name, target if name in ("export", "endpoints", "edge-routes") else HOME, value)

@@ -84,7 +84,7 @@ class Health:
         is_steady = all(len(self.traffic.verdicts[it]) == 1 for it in probes)
         is_steady &= endpoints == "serving" and not any(self.traffic.limits.at_most)
         # Whether most of one caller's calls are admitted can differ from report to report.
-        outcomes = {(it.caller, it.origin, judge.verdict(world, it).is_denial) for it in probes}
+        outcomes = {(it.caller, it.origin, judge.verdict(world, it).is_refusal) for it in probes}
         is_clear = len(outcomes) == len({it[:2] for it in outcomes})
         if is_steady and is_clear and row.get("refusedCallers"):
             yield Disagreement("a caller that was always denied needs attention", target, str(row))
@@ -112,6 +112,8 @@ class Health:
                 continue
             if verdict is Verdict.NO_ENDPOINT and not judge.is_limited(self.world, probe):
                 yield "a service whose calls all fail", '"failed"', probe
+            if verdict is Verdict.WRONG_NAME and not judge.is_limited(self.world, probe):
+                yield "a failed handshake with an endpoint", "certificate", probe
             same = [it for it in probes if (it.caller, it.origin) == (probe.caller, probe.origin)]
             if probe in self.traffic.delivered and all(verdicts[it].is_denial for it in same):
                 yield "a served caller that is now denied", "refused", probe

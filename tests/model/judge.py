@@ -4,9 +4,21 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from enum import Enum
 from fnmatch import fnmatchcase
+from typing import Any
 
 from harness.federation import Json
-from model.features import GATEWAYS, OUTSIDE, UNKNOWN, Probe, Way, name_of, namespace_of
+from model.features import (
+    APPROVING,
+    AUTHORIZER,
+    EDGE_TLS,
+    GATEWAYS,
+    OUTSIDE,
+    UNKNOWN,
+    Probe,
+    Way,
+    name_of,
+    namespace_of,
+)
 from model.world import Objects, World
 
 
@@ -14,6 +26,11 @@ class Verdict(Enum):
     SERVED = "served"
     ISOLATED = "denied by a Guardrail"
     DENIED = "denied by the access rules"
+    NO_CERTIFICATE = "denied for lack of a certificate"
+    NOT_HTTP = "denied because it is not HTTP"
+    UNAPPROVED = "that an authorizer does not approve"
+    WRONG_ADDRESS = "from an address that the edge refuses"
+    WRONG_NAME = "to an endpoint whose certificate has another name"
     UNEXPORTED = "to a service that is not exported"
     NO_WAY = "by a name or route that is gone"
     NO_ENTRY = "by a listener or edge route that cannot serve"
@@ -22,21 +39,34 @@ class Verdict(Enum):
 
     @property
     def is_denial(self) -> bool:
-        return self in (Verdict.ISOLATED, Verdict.DENIED)
+        """Whether the policies alone deny it, so that reports can know."""
+        return self in (Verdict.ISOLATED, Verdict.DENIED, Verdict.NO_CERTIFICATE, Verdict.NOT_HTTP)
+
+    @property
+    def is_refusal(self) -> bool:
+        return self.is_denial or self is Verdict.UNAPPROVED
 
 
 def verdict(world: World, probe: Probe) -> Verdict:
     if probe.caller == OUTSIDE and not edge_accepts(world, probe):
         return Verdict.NO_ENTRY
+    address_rules = {world.setting("clients", it) for it in (probe.origin, probe.target)}
+    if probe.caller == OUTSIDE and address_rules & {"allow-others", "deny-caller"}:
+        return Verdict.WRONG_ADDRESS
     if not way_exists(world, probe):
         return Verdict.NO_WAY
     if probe.way is not Way.EDGE_SERVICE and not world.is_exported(probe.target):
         return Verdict.UNEXPORTED
     if denied := denial(world, probe):
         return denied
+    if authorizers(world, probe) and any("requests" in it for it in limits(world, AUTHORIZER)):
+        # The calls to the authorizer may have used up its own rate limit.
+        return Verdict.UNSPECIFIED
     if world.is_changed("endpoints", probe.target):
         return Verdict.NO_ENDPOINT
-    if probe.protocol == "https" and world.is_changed("certificate", probe.origin):
+    if is_encrypted(world, probe) and world.setting("backend-tls", probe.target) == "wrong-name":
+        return Verdict.WRONG_NAME
+    if probe.protocol in EDGE_TLS and world.is_changed("certificate", probe.origin):
         # A running edge may keep the previous certificate.
         return Verdict.UNSPECIFIED
     return Verdict.SERVED
@@ -69,7 +99,41 @@ def denial(world: World, probe: Probe) -> Verdict | None:
     """Both the dialled service and the one that serves must allow a call."""
     if probe.bypasses_gateways:
         return None
-    return denial_by(world, probe.dialled, probe) or denial_by(world, probe.target, probe)
+    denied = denial_by(world, probe.dialled, probe) or denial_by(world, probe.target, probe)
+    return denied or (None if is_approved(world, probe) else Verdict.UNAPPROVED)
+
+
+def enforced_on(world: World, service: str) -> list[Json]:
+    return [it for it in policies(world, "AccessPolicy", service) if it.get("mode") != "Audit"]
+
+
+def requirements(world: World, probe: Probe, field: str) -> list[Any]:
+    """docs/reference/access-policy.md, "Requirements"."""
+    services = () if probe.bypasses_gateways else (probe.dialled, probe.target)
+    return [it[field] for name in services for it in enforced_on(world, name) if it.get(field)]
+
+
+def authorizers(world: World, probe: Probe) -> list[Json]:
+    return [
+        it
+        for it in requirements(world, probe, "authorizer")
+        if not any(fnmatchcase(probe.path, path) for path in it.get("exceptPaths", []))
+    ]
+
+
+def is_approved(world: World, probe: Probe) -> bool:
+    """docs/tasks/external-authorization.md. A Guardrail can close the authorizer itself."""
+    return all(
+        it["path"] == APPROVING
+        and not any(above.get("denyByDefault") for above in guardrails(world, AUTHORIZER).values())
+        for it in authorizers(world, probe)
+    )
+
+
+def is_encrypted(world: World, probe: Probe) -> bool:
+    """The last hop, by docs/tasks/backend-tls.md."""
+    has_policy = world.is_changed("backend-tls", probe.target)
+    return has_policy and probe.protocol != "udp" and not probe.bypasses_gateways
 
 
 def denial_by(world: World, service: str, probe: Probe) -> Verdict | None:
@@ -77,7 +141,7 @@ def denial_by(world: World, service: str, probe: Probe) -> Verdict | None:
     above = guardrails(world, service).values()
     if any(keeps_out(world, it, service, probe) for it in above):
         return Verdict.ISOLATED
-    enforced = [it for it in policies(world, "AccessPolicy", service) if it.get("mode") != "Audit"]
+    enforced = enforced_on(world, service)
     needs_from = any(it.get("requireCallers") for it in above)
     matching = {
         policy["action"]
@@ -88,7 +152,14 @@ def denial_by(world: World, service: str, probe: Probe) -> Verdict | None:
     }
     is_closed = any(it["action"] == "ALLOW" for it in enforced)
     is_closed |= any(it.get("denyByDefault") for it in above)
-    return Verdict.DENIED if "DENY" in matching or (is_closed and not matching) else None
+    if "DENY" in matching or (is_closed and not matching):
+        return Verdict.DENIED
+    needs_http = any(it.get("forwardCaller") or "authorizer" in it for it in enforced)
+    if needs_http and not probe.request.has_requests:
+        return Verdict.NOT_HTTP
+    is_proven = probe.has_certificate or probe.caller == OUTSIDE
+    needs_proof = any(it.get("requireCertificate") for it in (*above, *enforced))
+    return Verdict.NO_CERTIFICATE if needs_proof and not is_proven else None
 
 
 def keeps_out(world: World, guardrail: Json, service: str, probe: Probe) -> bool:

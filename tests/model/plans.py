@@ -41,9 +41,12 @@ def check_plan(
             for it in impact["denials"]
             if it["service"] in (probe.dialled, probe.target) and is_caller(it["caller"], probe)
         ]
+        # Statistics do not say who has a certificate, so a plan can only warn.
+        if verdict is Verdict.NO_CERTIFICATE and "without a certificate" in said:
+            continue
         # The manual says that a plan knows nothing of the callers' tokens.
         if verdict.is_denial and not denials and not has_jwt(before, probe):
-            yield Disagreement("plan omits a caller that it denies", probe, said)
+            yield Disagreement(f"plan omits a caller {verdict.value}", probe, said)
         is_denied = any((it["extent"], it["service"]) == ("all", probe.dialled) for it in denials)
         if verdict is Verdict.SERVED and is_denied and not has_jwt(after, probe):
             yield Disagreement("plan denies a caller that stays allowed", probe, said)
@@ -69,7 +72,8 @@ def check_gains(
                 it for it in (probe.dialled, probe.target) if judge.denial_by(before, it, probe)
             }
             if opened - named:
-                yield Disagreement(f"{command} does not say who gains access", probe, str(named))
+                rule = f"{command} omits a gain for a call {judge.verdict(before, probe).value}"
+                yield Disagreement(rule, probe, str(named))
 
 
 def check_write(

@@ -2,6 +2,7 @@
 
 import json
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 
 from harness.federation import Json
 from model import documents, judge
@@ -52,9 +53,10 @@ def check(traffic: Traffic, world: World, probes: Sequence[Probe]) -> Iterator[D
 def explanations(
     deployment: Deployment, world: World, probes: Sequence[Probe]
 ) -> Iterator[Disagreement]:
-    for probe in probes:
+    # `explain` traces a call without a certificate.
+    for probe in (replace(it, has_certificate=False) for it in probes):
         verdict = judge.verdict(world, probe)
-        if verdict.is_denial or verdict in (Verdict.SERVED, Verdict.NO_ENTRY):
+        if verdict.is_refusal or verdict in (Verdict.SERVED, Verdict.NO_ENTRY):
             yield from explain(deployment, world, probe, verdict)
 
 
@@ -76,9 +78,23 @@ def explain(
         if probe.way is Way.ENDPOINT_IP:
             body["endpoint"] = f"first.{HOME}"
         _, said = deployment.request("explain", body)
-    if said.get("allowed") != (verdict is Verdict.SERVED):
+    for words in conditions(world, probe, verdict):
+        if words not in json.dumps(said):
+            yield Disagreement(f"explain omits `{words}`", probe, json.dumps(said))
+    # It does not call an authorizer.
+    if verdict is not Verdict.UNAPPROVED and said.get("allowed") != (verdict is Verdict.SERVED):
         rule = f"explain is wrong about a call {verdict.value}"
         yield Disagreement(rule, probe, said.get("outcome") or json.dumps(said))
+
+
+def conditions(world: World, probe: Probe, verdict: Verdict) -> Iterator[str]:
+    """What the task pages say that `explain` adds."""
+    if verdict is Verdict.NO_CERTIFICATE:
+        yield "certificate"
+    if verdict in (Verdict.SERVED, Verdict.UNAPPROVED) and judge.authorizers(world, probe):
+        yield "depends on the authorizer"
+    if verdict is Verdict.SERVED and probe.origin == HOME and judge.is_encrypted(world, probe):
+        yield "BackendTLSPolicy"
 
 
 def who_can_call(
@@ -94,6 +110,8 @@ def who_can_call(
         lines = [it for it in said.get("observed", []) if is_caller(it, probe)]
         if verdict is Verdict.SERVED and not lines:
             yield Disagreement("who-can-call omits a served caller", probe, summary)
+        if verdict is Verdict.NO_CERTIFICATE and "demands a certificate" in summary:
+            continue
         if any(contradicts(it["access"], verdict) for it in lines):
             rule = f"who-can-call is wrong about a call {verdict.value}"
             yield Disagreement(rule, probe, json.dumps(lines))

@@ -6,10 +6,10 @@ from pathlib import Path
 import pytest
 
 from model import judge
-from model.coverage import Coverage
+from model.coverage import SECURITY, Coverage
 from model.features import PROTOCOLS, Probe, Way
-from model.generate import GATE_SEED, GATE_STEPS, generate
-from model.transcript import Transcript, shrink
+from model.generate import generate
+from model.transcript import Transcript, gate_walk, shrink
 from model.world import World
 
 # What no walk writes to the control plane. A new kind that leads to a service or restricts calls
@@ -52,10 +52,11 @@ def test_an_invalid_line_is_named(line: str) -> None:
 
 def test_the_gate_takes_every_way_and_the_main_changes() -> None:
     coverage = Coverage()
-    simulate(generate(GATE_SEED, GATE_STEPS), coverage)
+    simulate(gate_walk(), coverage)
     wanted = {f"way={it.value}" for it in Way} | {f"protocol={it}" for it in PROTOCOLS}
     wanted |= {f"change={it}" for it in ("create", "empty", "delete", "unexport", "move", "revert")}
-    assert not wanted - {it for pair in coverage.seen for it in pair}, "choose another GATE_SEED"
+    wanted |= {f"policy={it}" for it in SECURITY} | {"port=callerTls"}
+    assert not wanted - {it for pair in coverage.seen for it in pair}, "add them to gate.txt"
 
 
 def test_every_writable_kind_is_generated_or_listed() -> None:
@@ -66,7 +67,7 @@ def test_every_writable_kind_is_generated_or_listed() -> None:
         if "put" in it and path.endswith("s/{name}")
     ]
     kinds = {it["content"]["application/json"]["schema"]["$ref"].split("/")[-1] for it in bodies}
-    keys = [*World().objects, *(it.subject for it in generate(GATE_SEED).steps)]
+    keys = [*World().objects, *(it.subject for it in generate(1, 60).steps)]
     assert kinds - {it.split("/")[0] for it in keys} == OTHER_KINDS
 
 

@@ -1,24 +1,24 @@
 """Makes the calls of a walk, and compares what arrives with the verdicts."""
 
-import functools
 import socket
+import ssl
 import struct
 import time
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from dataclasses import replace
 
-from clients.probes import Call, Recorder
-from harness.processes import Address, output_of
+from clients.http3 import Http3Client
+from clients.probes import Call, Protocol, new_token
+from harness.processes import Address
 from model import documents, judge
 from model.deployment import Deployment
 from model.features import (
     HOME,
-    ORDINARY,
     OUTSIDE,
     PORTS,
-    TARGETS,
+    UNKNOWN,
     Disagreement,
     Probe,
     Way,
@@ -29,26 +29,31 @@ from model.features import (
 )
 from model.judge import Verdict
 from model.limits import Limits
+from model.servers import Arrival, servers
 from model.world import Step, World
 
 # A call that takes longer is made again.
 RESPONSE_SECONDS = 3
 # For datagrams and mirrored requests, which nobody confirms.
 ARRIVAL_SECONDS = 0.5
+FORGED_CALLER = ("x-forwarded-client-cert", "URI=forged")
 
 
-@functools.cache
-def servers() -> dict[Address, Recorder]:
-    """The endpoints of all walks. An ExternalService cannot have a loopback address."""
-    hosts = [*map(endpoint_of, TARGETS), *map(documents.decoy_of, ORDINARY)]
-    for host in [*hosts, *map(documents.refusing_address_of, TARGETS)]:
-        output_of(["ip", "address", "replace", f"{host}/32", "dev", "lo"])
-    addresses = [Address(host, port) for host in hosts for port in PORTS.values()]
-    return {it: Recorder(it) for it in addresses}
+def arrival_of(probe: Probe, token: bytes) -> Arrival | None:
+    address = Address(endpoint_of(probe.target), PORTS[probe.request.port])
+    return servers()[address].arrivals.get(token)
 
 
 def has_arrived(probe: Probe, token: bytes) -> bool:
-    return token in servers()[Address(endpoint_of(probe.target), PORTS[probe.request.port])].tokens
+    return arrival_of(probe, token) is not None
+
+
+def check_arrival(world: World, probe: Probe, arrival: Arrival) -> Iterator[Disagreement]:
+    if arrival.is_encrypted != judge.is_encrypted(world, probe):
+        yield Disagreement("the last hop does not follow the BackendTLSPolicy", probe, str(arrival))
+    expected = [f"URI={probe.identity}"] if probe.identity else []
+    if judge.requirements(world, probe, "forwardCaller") and arrival.caller_headers != expected:
+        yield Disagreement("the server does not learn its caller", probe, str(arrival))
 
 
 def await_arrival(tokens: dict[Probe, bytes]) -> None:
@@ -90,18 +95,28 @@ class ProbeCall(Call):
         self.probe, self.credentials = probe, deployment.credentials
         # What the caller saw, for the report only.
         self.response = ""
-        request = probe.request
+        request = replace(probe.request, headers=(*probe.request.headers, FORGED_CALLER))
         if probe.has_jwt:
             bearer = ("authorization", f"Bearer {self.credentials.jwt}")
             request = replace(request, headers=(*request.headers, bearer))
         port = documents.edge_port_of(probe) if probe.caller == OUTSIDE else PORTS[request.port]
         address = Address(deployment.clusters[probe.origin].host, port)
-        super().__init__(request, address, complete=complete, host=host_of(probe))
+        self.begin(request, address, complete)
+
+    def begin(self, request: Protocol, address: Address, complete: bool) -> None:
+        # A refusal may come just after the handshake.
+        with suppress(ssl.SSLError):
+            super().__init__(request, address, complete=complete, host=host_of(self.probe))
 
     def connect(self, address: Address) -> None:
         self.socket.settimeout(RESPONSE_SECONDS)
-        self.socket.bind((documents.source_of(self.probe.caller), 0))
+        # Only its certificate must identify a caller that has one.
+        source = UNKNOWN if self.probe.has_certificate else self.probe.caller
+        self.socket.bind((documents.source_of(source), 0))
         try:
+            if self.probe.has_certificate:
+                self.connect_with_certificate(address)
+                return
             host = (
                 address.host if self.probe.caller == OUTSIDE else resolve(address.host, self.host)
             )
@@ -113,6 +128,14 @@ class ProbeCall(Call):
             self.response = str(error)
             raise ConnectionError from error
 
+    def connect_with_certificate(self, address: Address) -> None:
+        probe = self.probe
+        name = host_of(replace(probe, way=Way.NAME)) if probe.way is Way.EXTERNAL else self.host
+        client = self.credentials.callers[probe.caller]
+        client.set_alpn_protocols(["h2"] if self.protocol.wire == "http2" else [])
+        self.socket.connect((address.host, documents.CALLER_TLS_PORT))
+        self.socket = client.wrap_socket(self.socket, server_hostname=f"{address.port}.{name}")
+
     def wait_for_response(self) -> None:
         if self.response:
             return
@@ -123,6 +146,56 @@ class ProbeCall(Call):
                 self.response = self.socket.recv(65536).decode(errors="replace")
         except OSError as error:
             self.response = str(error)
+
+
+class Http3Call(ProbeCall):
+    def begin(self, request: Protocol, address: Address, complete: bool) -> None:
+        self.token = new_token()
+        self.client = client = Http3Client(address, documents.source_of(OUTSIDE))
+        # A connected socket learns at once that the port is closed.
+        client.socket.connect(address)
+        headers = {":authority": host_of(self.probe), "x-token": self.token.decode()}
+        self.stream = client.begin(request.method, request.path, headers | dict(request.headers))
+        if complete:
+            client.quic.send_stream_data(self.stream, b"", end_stream=True)
+        self.exchange(lambda: client.h3.received_settings is not None)
+
+    def exchange(self, is_done: Callable[[], object]) -> None:
+        """Unlike `run_until`, it gives up early, and waits for packets that pacing holds back."""
+        client, deadline = self.client, time.monotonic() + RESPONSE_SECONDS
+        client.socket.settimeout(0.005)
+        try:
+            while not client.is_closed and time.monotonic() < deadline:
+                try:
+                    client.quic.receive_datagram(*client.socket.recvfrom(65536), time.monotonic())
+                    is_idle = False
+                except TimeoutError:
+                    client.quic.handle_timer(time.monotonic())
+                    is_idle = True
+                client.handle_events()
+                client.run_until(lambda: True)
+                if is_idle and is_done():
+                    return
+        except OSError as error:
+            self.response = str(error)
+
+    def wait_for_response(self) -> None:
+        reply = self.client.replies[self.stream]
+        self.exchange(lambda: self.response or reply.headers or reply.reset is not None)
+        self.response += f" {reply.headers.get(':status')} {reply.body.decode()}"
+
+    def send_more(self) -> bytes:
+        token = new_token()
+        # aioquic raises these for a stream that the edge has stopped.
+        with suppress(AssertionError, RuntimeError, ValueError):
+            self.client.h3.send_data(self.stream, token, end_stream=False)
+        self.exchange(lambda: True)
+        return token
+
+    def close(self) -> None:
+        self.client.quic.close()
+        with self.client.socket, suppress(OSError):
+            self.client.run_until(lambda: True)
 
 
 class Traffic:
@@ -140,8 +213,13 @@ class Traffic:
         self.verdicts: dict[Probe, set[Verdict]] = {it: set() for it in self.probes}
         # Calls that were delivered since the last restart, which may lose statistics.
         self.delivered: set[Probe] = set()
-        for recorder in servers().values():
-            recorder.tokens.clear()
+        for endpoint in servers().values():
+            endpoint.arrivals.clear()
+            endpoint.contexts = deployment.credentials.endpoints
+
+    def begin(self, probe: Probe, *, complete: bool) -> ProbeCall:
+        kind = Http3Call if probe.protocol == "http3" else ProbeCall
+        return kind(self.deployment, probe, complete=complete)
 
     def call(
         self, world: World, probes: Iterable[Probe], settled: set[Probe]
@@ -151,12 +229,12 @@ class Traffic:
         The verdicts of the `settled` calls must hold already.
         """
         verdicts = {it: judge.verdict(world, it) for it in probes}
-        calls = {it: ProbeCall(self.deployment, it, complete=True) for it in verdicts}
+        calls = {it: self.begin(it, complete=True) for it in verdicts}
         for call in calls.values():
             call.wait_for_response()
         served = [it for it in calls if verdicts[it] is Verdict.SERVED]
         await_arrival({it: calls[it].token for it in served if self.limits.has_room(world, it)})
-        found = []
+        found: list[Disagreement] = []
         for probe, call in calls.items():
             call.close()
             verdict, arrived = verdicts[probe], has_arrived(probe, call.token)
@@ -166,6 +244,8 @@ class Traffic:
             if not verdict.is_denial and " 429 " not in call.response:
                 self.excesses += self.limits.count(world, probe, arrived=arrived)
             if verdict is Verdict.SERVED:
+                if arrival := arrival_of(probe, call.token):
+                    found += check_arrival(world, probe, arrival)
                 if not self.has_passed(probe, "new", call.token) and self.limits.has_room(
                     world, probe
                 ):
@@ -189,8 +269,10 @@ class Traffic:
 
     def hold(self, world: World, probes: Iterable[Probe]) -> None:
         """Leaves a call open for each probe that is served. Only a complete one is mirrored."""
+        # Nothing keeps a QUIC connection alive between steps.
+        self.release(it for it in self.open if it.protocol == "http3")
         calls = {
-            it: ProbeCall(self.deployment, it, complete=False)
+            it: self.begin(it, complete=False)
             for it in probes
             if it not in self.open and it.way is not Way.MIRROR and not it.bypasses_gateways
             if judge.verdict(world, it) is Verdict.SERVED and not judge.is_limited(world, it)
@@ -207,6 +289,12 @@ class Traffic:
         self.forbidden.clear()
         self.excesses.clear()
         self.limits.change(before, step, after)
+        # The manual does not say whether a request outlives the arrival of an authorizer.
+        self.release(
+            it
+            for it in self.open
+            if any(new not in judge.authorizers(before, it) for new in judge.authorizers(after, it))
+        )
         if step.verb in ("restart", "restore"):
             self.delivered.clear()
         if step.verb == "restart" and step.subject in ("gateway", "edge"):
@@ -225,7 +313,8 @@ class Traffic:
             if verdict is Verdict.SERVED and not self.has_passed(probe, "open", tokens[probe]):
                 yield Disagreement("an allowed open call ends", probe)
             elif arrived and (
-                verdict.is_denial or verdict in (Verdict.UNEXPORTED, Verdict.NO_ENTRY)
+                verdict.is_denial
+                or verdict in (Verdict.UNEXPORTED, Verdict.NO_ENTRY, Verdict.WRONG_ADDRESS)
             ):
                 yield Disagreement(f"a call {verdict.value} stays open", probe)
 

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
+from pathlib import Path
 from typing import TypeVar
 
 from model.features import Probe
@@ -36,6 +37,10 @@ class Transcript:
             except ValueError as error:
                 raise ValueError(f"line {number}, `{line}`: {error}") from None
         return Transcript(tuple(given), tuple(probes), tuple(steps))
+
+
+def gate_walk() -> Transcript:
+    return Transcript.parse(Path(__file__).with_name("gate.txt").read_text())
 
 
 def shrink(failing: Transcript, fails: Callable[[Transcript], bool]) -> Transcript:

@@ -14,7 +14,8 @@ from model.deployment import API_TOKEN, Deployment
 from model.features import Disagreement, Probe
 from model.health import Health
 from model.judge import Verdict
-from model.traffic import Traffic, servers
+from model.servers import servers
+from model.traffic import Traffic
 from model.transcript import Transcript
 from model.world import Step, World
 

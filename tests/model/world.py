@@ -31,6 +31,9 @@ SETTINGS = {
     "other-route": ("none", "HTTPRoute", "GRPCRoute"),
     "certificate": ("valid", "expired"),
     "listeners": ("valid", "conflicting"),
+    "backend-tls": ("none", "valid", "wrong-name"),
+    # The address rule of a cluster's Gateway, or of the edge routes to a target.
+    "clients": ("all", "allow-caller", "allow-others", "deny-caller", "deny-others"),
 }
 COMPONENTS = ("control-plane", "agent", "gateway", "dns", "edge")
 VERBS = ("apply", "delete", "revert", "backup", "restore", "revoke", "restart", "lose", *SETTINGS)

@@ -1,0 +1,73 @@
+"""The endpoints and the authorizer of all walks."""
+
+import functools
+import re
+import socket
+import ssl
+import threading
+from contextlib import suppress
+from typing import NamedTuple
+
+from h2.exceptions import H2Error
+
+from clients.probes import TOKEN, Recorder
+from harness.processes import Address, output_of
+from model import documents
+from model.features import APPROVING, ORDINARY, PORTS, TARGETS, endpoint_of
+
+TLS_HANDSHAKE = b"\x16"
+# In HTTP/1.1, or in the `repr` of HTTP/2 headers.
+CALLER_HEADER = re.compile(rb"(?i)x-forwarded-client-cert(?:: |', b')([^'\r]*)")
+
+
+class Arrival(NamedTuple):
+    is_encrypted: bool
+    caller_headers: list[str]
+
+
+class Endpoint(Recorder):
+    """Accepts both TLS and plain text, so that a gateway's wrong choice shows."""
+
+    # By application protocol; each walk has its own CA.
+    contexts: dict[str, ssl.SSLContext]
+
+    def __init__(self, address: Address) -> None:
+        self.is_http2 = address.port in (PORTS["http2"], PORTS["grpc"])
+        self.arrivals: dict[bytes, Arrival] = {}
+        self.connection = threading.local()
+        super().__init__(address)
+
+    def record(self, data: bytes) -> None:
+        callers = [it.decode() for it in CALLER_HEADER.findall(data)]
+        arrival = Arrival(hasattr(self.connection, "is_encrypted"), callers)
+        self.arrivals.update(dict.fromkeys(TOKEN.findall(data), arrival))
+
+    def serve(self, connection: socket.socket) -> None:
+        with connection, suppress(OSError, H2Error):
+            if connection.recv(1, socket.MSG_PEEK) != TLS_HANDSHAKE:
+                super().serve(connection)
+                return
+            self.connection.is_encrypted = True
+            context = self.contexts["h2" if self.is_http2 else "http/1.1"]
+            with context.wrap_socket(connection, server_side=True) as secured:
+                (self.serve_http2 if self.is_http2 else self.serve_bytes)(secured)
+
+
+class Authorizer(Recorder):
+    """Decides by the prefix that the policy puts before the path."""
+
+    def serve_bytes(self, connection: socket.socket) -> None:
+        status = "200 OK" if f" {APPROVING}/".encode() in connection.recv(65536) else "403 No"
+        headers = "content-length: 0\r\nconnection: close"
+        connection.sendall(f"HTTP/1.1 {status}\r\n{headers}\r\n\r\n".encode())
+
+
+@functools.cache
+def servers() -> dict[Address, Endpoint]:
+    """Starts them once. An ExternalService cannot have a loopback address."""
+    hosts = [*map(endpoint_of, TARGETS), *map(documents.decoy_of, ORDINARY)]
+    for host in [*hosts, *map(documents.refusing_address_of, TARGETS)]:
+        output_of(["ip", "address", "replace", f"{host}/32", "dev", "lo"])
+    Authorizer(Address(documents.AUTHORIZER_HOST, PORTS["http"]))
+    addresses = [Address(host, port) for host in hosts for port in PORTS.values()]
+    return {it: Endpoint(it) for it in addresses}
