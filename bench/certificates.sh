@@ -16,7 +16,7 @@ for name in a b; do
 basicConstraints=critical,CA:FALSE
 keyUsage=critical,digitalSignature
 extendedKeyUsage=serverAuth,clientAuth
-subjectAltName=URI:spiffe://cluster-$name.test/ns/fed/sa/gateway,DNS:gw-$name.test
+subjectAltName=URI:spiffe://cluster-$name.test/ns/fed/sa/gateway,DNS:gw-$name.test,DNS:*.bench.svc.clusterset.local
 EXTENSIONS
   openssl req -new -key "$name.key" -subj "/O=fed bench/CN=gw-$name.test" |
     openssl x509 -req -CA ca.pem -CAkey ca.key -CAcreateserial -sha256 -days 30 \

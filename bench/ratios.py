@@ -95,6 +95,7 @@ FIGURES = [
     edge("HTTP/2, CPU µs per request", "http2_cpu_us", "<= 1.0"),
     edge("CPU µs per new TLS connection", "conn_cpu_us"),
     edge("memory after the load, MB", "rss_loaded_mb"),
+    Figure("TLS on all three hops: CPU µs per request", "tls", "rialto", "cpu_us", "<= 1.0"),
     Figure("UDP, 100 bytes: datagrams per CPU second", "udp", "rialto", "100 bytes", ">= 0.5"),
     Figure("UDP, 1,200 bytes: datagrams per CPU second", "udp", "rialto", "1200 bytes", ">= 0.5"),
     dns("A, 1,000 names", "<= 1.0"),

@@ -7,7 +7,7 @@ here="$(cd "$(dirname "$0")" && pwd)"
 export RIALTO_BIN="${RIALTO_BIN:-$here/../target/release/rialto}"
 results="${RESULTS:-$(mktemp -d)}"
 export FIGURES="$results/figures.tsv"
-cases=",${CASES:-twohop,wan-bbr,wan-far,wan-cubic,failover,edge,http2,grpc,udp,dns,writes,control},"
+cases=",${CASES:-twohop,wan-bbr,wan-far,wan-cubic,failover,edge,tls,http2,grpc,udp,dns,writes,control},"
 reps="${REPS:-5}"
 mkdir -p "$results"
 : > "$FIGURES"
@@ -54,6 +54,7 @@ kit far "$(asked wan-far)" "$reps" "$@"
 # Cases that tell little new: what peers make of loss with Cubic, and who notices a lost gateway.
 kit more "$(asked wan-cubic failover)" "$few" "$@"
 kit edge "$(asked edge)" "$reps" "$@"
+! command -v haproxy > /dev/null || kit tls "$(asked tls)" "$reps" "$@"
 # A round takes only seconds, and single rounds differ by a tenth.
 [ -z "$(asked http2)" ] || "$here/http2.py" --rounds "$((reps > 5 ? reps : 5))"
 [ -z "$(asked grpc)" ] || "$here/http2.py" --rounds "$few" --grpc --requests 20000
