@@ -141,7 +141,8 @@ fn kept(format: &str) -> PathBuf {
 /// aliases, an external service, and a service with endpoint IPs and without failover. Format 8,
 /// imports: clusters that import on demand, with requests and an expiry. Format 9: created by
 /// `9918583`; a Guardrail with `gateways`, a rule for everybody, a budget and a rollback.
-/// Format 9, undo: a change of weights that is taken back.
+/// Format 9, undo: a change of weights that is taken back. Format 9, identity: certificates, an
+/// authorizer, tokens from a cookie, and denied direct calls.
 /// `history.json` is the history that the release reported.
 #[tokio::test]
 async fn data_from_earlier_releases_is_read_and_reencoded_identically() {
@@ -162,6 +163,7 @@ async fn data_from_earlier_releases_is_read_and_reencoded_identically() {
         ("format-8-imports", 1, 30),
         ("format-9", 1, 34),
         ("format-9-undo", 1, 17),
+        ("format-9-identity", 1, 7),
     ];
     for (format, member, applied) in dirs {
         let dir = stored(format);
