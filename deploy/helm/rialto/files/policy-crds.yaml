@@ -73,6 +73,59 @@ spec:
                 - ALLOW
                 - DENY
                 type: string
+              authorizer:
+                description: >-
+                  Must approve every request, whichever policy allows it. Calls that are not HTTP
+                  are denied.
+                nullable: true
+                properties:
+                  allowedHeaders:
+                    description: >-
+                      The request's headers that the authorizer gets. By default that is
+                      `Authorization` for HTTP, and all for gRPC.
+                    items:
+                      type: string
+                    type: array
+                  allowedResponseHeaders:
+                    description: >-
+                      The authorizer's headers that the service gets; none by default. A caller's own
+                      headers of the listed names are removed.
+                    items:
+                      type: string
+                    type: array
+                  exceptPaths:
+                    description: "Requests that need no approval: each a path, or a prefix that ends with `/*`."
+                    items:
+                      type: string
+                    type: array
+                  path:
+                    description: For HTTP, what goes before the request's own path.
+                    type: string
+                  port:
+                    format: int64
+                    maximum: 65535
+                    minimum: 0
+                    type: integer
+                  protocol:
+                    enum:
+                    - HTTP
+                    - GRPC
+                    type: string
+                  service:
+                    description: An exported service, as `NAMESPACE/NAME`.
+                    pattern: ^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?/[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$
+                    type: string
+                required:
+                - service
+                - port
+                - protocol
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              forwardCaller:
+                description: >-
+                  Names the caller to the service in `X-Forwarded-Client-Cert`, and removes the
+                  caller's own header. Calls that are not HTTP are denied.
+                type: boolean
               jwt:
                 description: >-
                   Makes the rules need a JSON Web Token of this issuer. Without a valid one, a
@@ -138,6 +191,11 @@ spec:
                 - Enforce
                 - Audit
                 type: string
+              requireCertificate:
+                description: >-
+                  Denies every workload that has not presented a certificate to its gateway,
+                  whichever policy allows it.
+                type: boolean
               rules:
                 description: >-
                   The policy matches if any rule matches. An ALLOW policy without rules allows
