@@ -124,10 +124,19 @@ fn trace_request(
             check_access(backend, steps).map_or(Ok(()), Err)?;
             let operation = Operation { service, backend: service, http: authz_http };
             let failed = (&operation, &call, draw);
-            return policies::explain_fallback(snapshot, failed, caller.ok(), refusal, steps);
+            return policies::explain_fallback(
+                snapshot,
+                table,
+                failed,
+                caller.ok(),
+                refusal,
+                steps,
+            );
         }
     };
-    explain_tls(table, &choice, protocol, steps);
+    if matches!(choice.target, choose::RouteTarget::Local { .. }) {
+        explain_tls(table, (choice.backend, choice.port), protocol, steps);
+    }
     let denied =
         check_access(choice.backend, steps).or_else(|| check_faults(choice.backend, steps));
     if denied.is_none() {
@@ -154,13 +163,12 @@ fn explain_without_gateway(
 /// Only the endpoint's own cluster knows its policies.
 fn explain_tls(
     table: &LocalTable,
-    choice: &choose::Choice<'_>,
+    (backend, port): (&ServiceName, u16),
     protocol: AppProtocol,
     steps: &mut Vec<ExplainStep>,
 ) {
-    let is_local = matches!(choice.target, choose::RouteTarget::Local { .. });
-    let tls = table.tls.find(choice.backend, choice.port, protocol.is_http());
-    let Some(tls) = tls.filter(|_| is_local && protocol != AppProtocol::Udp) else { return };
+    let tls = table.tls.find(backend, port, protocol.is_http());
+    let Some(tls) = tls.filter(|_| protocol != AppProtocol::Udp) else { return };
     let effect = match tls.trust {
         Trust::Nothing => "is invalid, so no connection is made".into(),
         Trust::System | Trust::Bundle(_) => format!("demands TLS to {}", tls.server_name),

@@ -2,7 +2,9 @@
 
 use rialto_control::compile::Compilation;
 use rialto_control::state::State;
-use rialto_routing::authorize::{AuthzDecision, CallerInfo, Operation, authorize};
+use rialto_routing::authorize::{
+    AuthzDecision, CallerInfo, Operation, authorize, entry, requirements,
+};
 use rialto_routing::choose::HttpRequest;
 use rialto_types::id::{ServiceName, SpiffeId};
 use rialto_types::snapshot::Snapshot;
@@ -60,6 +62,20 @@ impl<'a> ServiceRules<'a> {
     ) -> AuthzDecision<'s> {
         let operation = Operation { service: self.service, backend: self.service, http };
         authorize(self.snapshot_for(caller), caller, &operation)
+    }
+
+    /// What else an allowed call depends on: a certificate, or an authorizer.
+    pub(super) fn condition(
+        &self,
+        caller: &CallerInfo,
+        operation: &Operation<'_>,
+    ) -> Option<String> {
+        let (service, snapshot) = (self.service, self.snapshot_for(caller));
+        if entry(snapshot, service)?.requires_certificate() && !is_edge(caller) {
+            return Some(format!("`{service}` demands a certificate"));
+        }
+        let asked = requirements::authorizers(snapshot, operation).next()?;
+        Some(format!("`{service}` depends on the authorizer `{}`", asked.authorizer.service))
     }
 
     pub(super) fn admits(&self, caller: &CallerInfo, http: Option<HttpRequest<'_>>) -> bool {

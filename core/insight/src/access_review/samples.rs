@@ -212,6 +212,11 @@ impl<'a> CallSamples<'a> {
                 if decision.code() == Some(Code::JwtRequired) {
                     return AccessCell { access: CallAccess::Partly, reason: decision.to_string() };
                 }
+                if decision.allowed
+                    && let Some(reason) = rules.condition(caller, &operation)
+                {
+                    return AccessCell { access: CallAccess::Partly, reason };
+                }
                 (if decision.allowed { &mut allowed } else { &mut denied }).get_or_insert(decision);
                 if let (Some(allowed), Some(denied)) = (&allowed, &denied) {
                     let reason = format!("for some calls {allowed}; for others {denied}");

@@ -4,6 +4,7 @@ use rialto_types::api::ExplainStep;
 use rialto_types::duration;
 use rialto_types::error::Code;
 use rialto_types::id::{ResourceName, Timestamp};
+use rialto_types::local::LocalTable;
 use rialto_types::resource::policy::Unit;
 use rialto_types::resource::service::AppProtocol;
 use rialto_types::snapshot::{Access, FallbackEntry, FaultEntry, IsolationEntry, Snapshot};
@@ -123,6 +124,7 @@ fn describe_fault(fault: &FaultEntry, is_http: bool) -> String {
 /// Explains the fallback that replaces `refusal`, if there is one.
 pub(super) fn explain_fallback(
     snapshot: &Snapshot,
+    table: &LocalTable,
     (operation, request, draw): (&Operation<'_>, &RouteRequest<'_>, u64),
     caller: Option<CallerInfo>,
     refusal: CallError,
@@ -151,7 +153,8 @@ pub(super) fn explain_fallback(
     let Some(FallbackEntry::Service(service)) = configured else { return Ok((outcome, None)) };
     // If the fallback cannot be tried, the caller gets the original error.
     let request = RouteRequest { service, ..*request };
-    let (backend, _) = choose_backend(snapshot, &request, draw, steps).map_err(|_| refusal)?;
+    let (backend, port) = choose_backend(snapshot, &request, draw, steps).map_err(|_| refusal)?;
+    super::explain_tls(table, (backend, port), AppProtocol::Http, steps);
     let operation = Operation { service, backend, http: operation.http };
     Ok((outcome, super::explain_access(snapshot, Ok(caller), &operation, steps)))
 }
