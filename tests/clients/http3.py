@@ -38,7 +38,7 @@ class Http3Client:
             alpn_protocols=["h3"], verify_mode=ssl.CERT_NONE, server_name="server.test"
         )
         if certificate:
-            config.load_cert_chain(*map(Path, certificate))
+            config.load_cert_chain(Path(certificate[0]), Path(certificate[1]))
         self.socket = socket.socket(type=socket.SOCK_DGRAM)
         self.socket.bind((source, 0))
         self.quic = QuicConnection(configuration=config)

@@ -200,7 +200,9 @@ def test_between_strict_sidecars_no_packet_shows_the_payload(site):
     inbound["listener_filters"] = [typed("tls", "filters.listener.tls_inspector.v3.TlsInspector")]
     (chain,) = inbound["filter_chains"]
     chain["filter_chain_match"] = {"application_protocols": ["istio-http/1.1"]}
-    chain |= sidecar_tls(site, "server", "Downstream", ["http/1.1"], require_client_certificate=True)
+    chain |= sidecar_tls(
+        site, "server", "Downstream", ["http/1.1"], require_client_certificate=True
+    )
     # As in Istio, other connections are not taken for HTTP. The health check makes one.
     echo = typed("echo", "filters.network.echo.v3.Echo")
     other = {"filters": [echo], "filter_chain_match": {"application_protocols": ["istio"]}}

@@ -221,21 +221,16 @@ DIFFERENCES: dict[str, Json] = {
     "http-repeated-header": {"authorizer.headers.x-team": (["a,b"], ["a", "b"])},
     "append": {"server.headers.x-a": (["1,2"], ["1", "2"])},
     "two-groups": {"server.headers.x-group": (["b"], ["a", "b"])},
-    "grpc-binary-body": {"authorizer.body": ("a!", "a\ufffd"), "authorizer.raw_body": (None, b"a\xff")},
+    "grpc-binary-body": {
+        "authorizer.body": ("a!", "a\ufffd"),
+        "authorizer.raw_body": (None, b"a\xff"),
+    },
     "http-denied-head": {
         "client.headers.content-type": (None, ["text/plain"]),
         "client.headers.content-length": (None, ["0"]),
     },
     # Rialto should do as Envoy does.
-    "http-continue": {
-        "client.continues": (1, 2),
-        "server.headers.expect": (None, ["100-continue"]),
-    },
-    "grpc-continue": {
-        "client.continues": (1, 2),
-        "server.headers.expect": (None, ["100-continue"]),
-        "authorizer.headers.expect": (None, "100-continue"),
-    },
+    "grpc-continue": {"authorizer.headers.expect": (None, "100-continue")},
     "ADD_IF_ABSENT": {"client.headers.x-origin": (["web"], ["new"])},
     "OVERWRITE_IF_EXISTS": {"client.headers.x-absent": (None, ["new"])},
 }

@@ -15,7 +15,8 @@ PORTS = itertools.count(9000)
 APPROVAL = Response(200, [("x-user", "ann"), ("set-cookie", "id=new")])
 DENIAL = Response(409, [("location", "/in"), ("set-cookie", "a=1"), ("set-cookie", "b=2")], "no")
 FORGED = [
-    f"-H{name}: forged" for name in ("x-user", "x_user", "rialto-service", "x-forwarded-client-cert")
+    f"-H{name}: forged"
+    for name in ("x-user", "x_user", "rialto-service", "x-forwarded-client-cert")
 ]
 
 
@@ -133,7 +134,9 @@ def test_an_approved_request_still_fails_over(site, authorizer):
     name = f"web-{authorizer.address.port}"
     dying = Address(site.federation.host, WEB)
     site.away.add_service(name, WEB, ["http"], dying.host)
-    order = resource("FailoverPolicy", name, {"targetRefs": [reference(name)], "order": ["away", "home"]})
+    order = resource(
+        "FailoverPolicy", name, {"targetRefs": [reference(name)], "order": ["away", "home"]}
+    )
     with http_server(dying, lambda _: Response(body="away")):
         site.away.publish()
         url = protect(site, authorizer, lambda _: order)["home"]

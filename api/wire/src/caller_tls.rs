@@ -106,7 +106,7 @@ impl CallerCredentials {
 /// Why a caller's handshake has failed: the metric label, and an operator's words.
 pub fn explain(error: &io::Error) -> (&'static str, String) {
     use rustls::CertificateError::{
-        BadSignature, ExpiredContext, NotValidYetContext, UnknownIssuer,
+        BadSignature, Expired, ExpiredContext, NotValidYetContext, UnknownIssuer,
     };
     use rustls::Error::{InvalidCertificate, NoCertificatesPresented};
     let (reason, text) = match error.get_ref().and_then(|cause| cause.downcast_ref()) {
@@ -114,7 +114,7 @@ pub fn explain(error: &io::Error) -> (&'static str, String) {
         Some(InvalidCertificate(UnknownIssuer | BadSignature)) => {
             ("caller_issuer", "no CA in `callerTls.caFile` has signed its certificate")
         }
-        Some(InvalidCertificate(ExpiredContext { .. })) => {
+        Some(InvalidCertificate(Expired | ExpiredContext { .. })) => {
             ("caller_validity", "its certificate has expired")
         }
         Some(InvalidCertificate(NotValidYetContext { .. })) => {

@@ -93,7 +93,9 @@ impl Connection {
             let patience = if is_ending { limits::GOAWAY_TIME } else { self.idle_time_max };
             let should_end = tokio::select! {
                 Some(_) = requests.next() => {
-                    requests.is_empty().then(|| self.windows.on_idle());
+                    if requests.is_empty() {
+                        self.windows.on_idle();
+                    }
                     false
                 }
                 next = self.next_request(), if is_open => {

@@ -258,21 +258,23 @@ pub(super) async fn hold<T>(
 ) -> Result<T, CallAbort> {
     let end = deadline.unwrap_or_else(tokio::time::Instant::now);
     tokio::select! {
-            biased;
-            stopped = protocol.aborted_while_held(why) => Err(stopped),
-            () = sleep_until(end), if deadline.is_some() => {
-                let delayed = "a TrafficPolicy delayed the request beyond the timeout of its route or \
-                     caller; `rialto describe service` shows the policy";
-                let (reason, text) = match why {
-                    HoldReason::Queue => ("pending", delayed),
-                    HoldReason::Delay | HoldReason::Loss => ("fault", delayed),
-                    HoldReason::Authorizer => ("timed_out", "the request timed out at its authorizer"),
-    HoldReason::Keys => {
-                        ("timed_out", "the request timed out while the keys of its token were fetched")
-                    }
-                };
-                Err(CallAbort::Rejected(Rejection::new(Code::UpstreamTimeout, reason, text)))
-            }
-            done = until => Ok(done),
+        biased;
+        stopped = protocol.aborted_while_held(why) => Err(stopped),
+        () = sleep_until(end), if deadline.is_some() => Err(timed_out(why)),
+        done = until => Ok(done),
+    }
+}
+
+fn timed_out(why: HoldReason) -> CallAbort {
+    let delayed = "a TrafficPolicy delayed the request beyond the timeout of its route or caller; \
+                   `rialto describe service` shows the policy";
+    let (reason, text) = match why {
+        HoldReason::Queue => ("pending", delayed),
+        HoldReason::Delay | HoldReason::Loss => ("fault", delayed),
+        HoldReason::Authorizer => ("timed_out", "the request timed out at its authorizer"),
+        HoldReason::Keys => {
+            ("timed_out", "the request timed out while the keys of its token were fetched")
         }
+    };
+    CallAbort::Rejected(Rejection::new(Code::UpstreamTimeout, reason, text))
 }

@@ -159,7 +159,8 @@ impl LocalResponse {
         const OWN: [&str; 5] =
             ["cache-control", "content-encoding", "content-type", "grpc-message", "grpc-status"];
         let is_own = |name: &str| OWN.iter().any(|own| own.eq_ignore_ascii_case(name));
-        format_headers(self.headers.iter().filter(|field| !is_own(&field.name)))
+        let of_denial = self.denial.iter().flat_map(|it| &it.headers);
+        format_headers(of_denial.chain(&self.headers).filter(|field| !is_own(&field.name)))
     }
 }
 

@@ -157,6 +157,11 @@ impl HeaderList {
         *self.list = list;
     }
 
+    pub(super) fn remove_kind(&mut self, kind: HeaderKind) {
+        self.list.retain(|header| header.kind != kind);
+        self.is_edited = true;
+    }
+
     /// Returns the range of the value.
     pub fn set_host(&mut self, host: &[u8]) -> ByteRange {
         let kind = HeaderKind::Host;

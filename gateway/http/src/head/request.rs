@@ -255,6 +255,12 @@ impl RequestHead {
         self.headers.remove(is_removed);
     }
 
+    /// For a gateway that has sent `100 Continue` itself.
+    pub fn remove_expectation(&mut self) {
+        self.expects_continue = false;
+        self.headers.remove_kind(HeaderKind::Expect);
+    }
+
     fn text(&self, range: ByteRange) -> &str {
         str::from_utf8(self.headers.get(range))
             .expect("methods and targets are checked to be UTF-8")

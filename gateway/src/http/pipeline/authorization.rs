@@ -65,9 +65,7 @@ impl Request<'_> {
             if self.head.expects_continue() {
                 let mut interim = Bytes::from_static(b"HTTP/1.1 100 Continue\r\n\r\n").into();
                 io.client.write(&mut interim).await.map_err(|_| CodecError::Truncated)?;
-                self.edit_head(|head| {
-                    head.remove_headers(|name| name.eq_ignore_ascii_case(b"expect"))
-                });
+                self.edit_head(RequestHead::remove_expectation);
             }
             let read =
                 timeout(self.http.limits.get().body_idle_timeout, io.request.read_ahead()).await;
