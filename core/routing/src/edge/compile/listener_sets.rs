@@ -45,8 +45,9 @@ pub(super) fn merge<'a>(
     let mut append = |set: &'a ListenerSet| {
         check_allowed(set, gateway, inputs)?;
         let specs = set.listeners.as_ref().map_err(|error| reject(Reason::Invalid, error))?;
-        let clients = ClientRules::from_annotations(&set.meta)
-            .map_err(|error| reject(Reason::Invalid, &error))?;
+        let clients = ClientRules::from_annotations(&set.meta);
+        // It keeps its hostnames, or a wider listener would serve them without its rules.
+        let closed = ClientRules { is_closed: true, ..ClientRules::default() };
         let range = listeners.len()..listeners.len() + specs.len();
         if range.end > EDGE_MERGED_LISTENERS_MAX {
             let message =
@@ -58,7 +59,10 @@ pub(super) fn merge<'a>(
             let mut listener = CheckedListener::new(spec, ListenerOwner::set(set))
                 .resolve(gateway, inputs, grants);
             let inherited = inherit(&mut listener, &listeners[..own_count], gateway, settings);
-            let own = ListenerSettings { clients: clients.clone(), ..inherited };
+            let own = ListenerSettings {
+                clients: clients.as_ref().unwrap_or(&closed).clone(),
+                ..inherited
+            };
             if own != ListenerSettings::default() {
                 settings.listeners.insert(listener.name_in_table(), own);
             }
@@ -66,7 +70,7 @@ pub(super) fn merge<'a>(
         }
         listeners::find_conflicts(&mut added, listeners);
         listeners.extend(added);
-        Ok(range)
+        clients.map(|_| range).map_err(|error| reject(Reason::Invalid, &error))
     };
     let mut sets: Vec<&ListenerSet> = sets_of(gateway, inputs).collect();
     sets.sort_by_cached_key(|set| (set.meta.created_at, set.meta.name.to_string()));
@@ -127,6 +131,12 @@ fn inherit(
 ) -> ListenerSettings {
     let Some(protocol) = listener.protocol else { return ListenerSettings::default() };
     let port = listener.spec.port;
+    let is_https = |it: &CheckedListener<'_>| {
+        it.spec.port == port && it.protocol == Some(ListenerProtocol::Https)
+    };
+    if protocol == ListenerProtocol::Udp && settings.http3 && of_gateway.iter().any(is_https) {
+        listener.reject(Reason::PortUnavailable, "the Gateway serves HTTP/3 on this port");
+    }
     let on_port = || {
         of_gateway.iter().filter(|it| {
             it.spec.port == port

@@ -105,6 +105,31 @@ fn client_certificates_are_verified_with_the_cas_of_the_gateways_namespace() {
     assert_eq!(&*validation.expect("it is demanded").bundle, "infra/ca");
 }
 
+#[test]
+fn a_set_with_an_invalid_rule_keeps_its_hostname_closed() {
+    let mut cluster = Cluster::with_spec(open_gateway());
+    cluster.route(RouteKind::Http, "infra/own", json!({ "rules": [prefix("/", "v1")] }));
+    add_set(&mut cluster, "a", listener("HTTP", 80, "a.shop.test"));
+    cluster.inputs.listener_sets[0]
+        .meta
+        .annotations
+        .insert("edge.rialto.dev/jwt".into(), "".into());
+    assert_eq!(
+        ["a.shop.test", "b.shop.test"].map(|it| get(&cluster.router(), it, "/")),
+        ["403", "v1"]
+    );
+}
+
+#[test]
+fn a_set_cannot_take_the_port_of_http3() {
+    let mut spec = open_gateway();
+    spec["listeners"][0] = listener("HTTPS", 443, "");
+    let mut cluster = Cluster::with_spec(spec);
+    cluster.annotate("http3", "true");
+    assert_eq!(add_set(&mut cluster, "a", listener("UDP", 443, "")), UNSERVED);
+    assert_eq!(cluster.table().http3_ports(), [443].into());
+}
+
 fn open_gateway() -> Value {
     let listeners = [listener("HTTP", 80, "*.shop.test")];
     json!({ "listeners": listeners, "allowedListeners": { "namespaces": { "from": "All" } } })
