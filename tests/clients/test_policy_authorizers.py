@@ -105,7 +105,8 @@ def test_a_denial_arrives_whole_and_is_neither_retried_nor_mirrored(site, author
         assert (status, text[-3:]) == (409, "\nno")
         assert all(f"{name}: {value}\n" in text for name, value in DENIAL.headers)
     assert len(authorizer.asked) == 3
-    assert curl(f"{urls['away']}/open/../denied", "--path-as-is").status in (400, 409)
+    for dots in ("../", "%2e%2e/", "..%2F"):
+        assert curl(f"{urls['away']}/open/{dots}denied", "--path-as-is").status == 400
     authorizer.decision = APPROVAL
     path = f"/last-{authorizer.name}"
     curl(urls["away"] + path, *FORGED)
@@ -157,6 +158,7 @@ def test_a_cluster_that_imports_on_request_gets_the_authorizer(site, authorizer)
 def test_an_authorizer_that_needs_itself_or_is_gone_denies(site, authorizer):
     url = protect(site, authorizer)["away"]
     site.federation.apply([policy(authorizer.name, authorizer)])
+    site.wait_for_finding(f"tests/{authorizer.name} has an authorizer itself")
     assert "an authorizer cannot have an authorizer" in expect(403, url)
     del site.away.services[authorizer.name]
     site.away.publish()

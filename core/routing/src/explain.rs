@@ -123,15 +123,8 @@ fn trace_request(
             let backend = choose::routed_backend(snapshot, &call, draw).unwrap_or(service);
             check_access(backend, steps).map_or(Ok(()), Err)?;
             let operation = Operation { service, backend: service, http: authz_http };
-            let failed = (&operation, &call, draw);
-            return policies::explain_fallback(
-                snapshot,
-                table,
-                failed,
-                caller.ok(),
-                refusal,
-                steps,
-            );
+            let (failed, caller) = ((&operation, &call, draw), caller.ok());
+            return policies::explain_fallback(snapshot, table, failed, caller, refusal, steps);
         }
     };
     if matches!(choice.target, choose::RouteTarget::Local { .. }) {

@@ -11,6 +11,7 @@ use rialto_types::snapshot::{AccessEntry, Snapshot};
 use super::{AuthzDecision, AuthzReason, CallerInfo, Operation, entry, matches_any_path};
 use crate::choose::port_protocol;
 use crate::limits;
+use crate::normalize::has_dot_segment;
 
 /// The service account as which gateways call authorizers.
 const ASKING_ACCOUNT: &str = "rialto-authorization";
@@ -33,11 +34,13 @@ pub(super) fn denial<'a>(
         && !caller.is_proven()
     {
         (policy, AuthzReason::NoCertificate)
-    } else if operation.http.is_none() {
-        (required.needs_http()?, AuthzReason::NotHttp)
+    } else if let Some(http) = &operation.http {
+        let policy = &required.authorizers.first()?.policy;
+        // Such a path could leave the authorizer's prefix, and reach a page that is always 200.
+        let ambiguous = has_dot_segment(http.path).then_some(AuthzReason::PathAmbiguous);
+        (policy, is_asking(caller).then_some(AuthzReason::NestedAuthorizer).or(ambiguous)?)
     } else {
-        let nested = required.authorizers.first().filter(|_| is_asking(caller))?;
-        (&nested.policy, AuthzReason::NestedAuthorizer)
+        (required.needs_http()?, AuthzReason::NotHttp)
     };
     Some(AuthzDecision { policy: Some(policy), ..AuthzDecision::new(service, false, reason) })
 }
@@ -72,17 +75,21 @@ fn is_asking(caller: &CallerInfo) -> bool {
 
 /// The local services whose requests are denied, because their authorizer cannot be called here.
 pub fn missing_authorizers(snapshot: &Snapshot, local: &LocalTable) -> Vec<Finding> {
+    let obstacle = |ExternalAuthorizer { service, port, .. }: &ExternalAuthorizer| {
+        if port_protocol(snapshot, service, port.get()).is_none() {
+            let text = format!("this cluster does not import its authorizer {service} port {port}");
+            return Some((text, "export that port, and create its namespace in this cluster"));
+        }
+        entry(snapshot, service)?.requirements.authorizers.first()?;
+        Some((format!("its authorizer {service} has an authorizer itself"), "remove that one"))
+    };
     let entries = local.services.keys().filter_map(|service| entry(snapshot, service));
     let findings = entries.filter_map(|entry| {
-        let mut named = entry.requirements.authorizers.iter().map(|it| &it.value);
-        let ExternalAuthorizer { service, port, .. } =
-            named.find(|it| port_protocol(snapshot, &it.service, it.port.get()).is_none())?;
-        let text = format!("this cluster does not import its authorizer {service} port {port}");
-        Some(
-            Finding::new(&format!("service {}", entry.service), FindingLevel::Failed, text)
-                .with_fix("export the authorizer, and create its namespace in this cluster")
-                .with_owner(FindingOwner::Service(entry.service.clone())),
-        )
+        let (text, fix) =
+            entry.requirements.authorizers.iter().find_map(|it| obstacle(&it.value))?;
+        let finding =
+            Finding::new(&format!("service {}", entry.service), FindingLevel::Failed, text);
+        Some(finding.with_fix(fix).with_owner(FindingOwner::Service(entry.service.clone())))
     });
     findings.take(limits::AUTHORIZER_FINDINGS_MAX).collect()
 }
