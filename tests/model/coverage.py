@@ -5,9 +5,9 @@ import itertools
 from collections.abc import Iterable, Iterator
 
 from model import judge
-from model.features import APPROVING, PROBES, TARGETS, Probe
+from model.features import APPROVING, OUTSIDE, PROBES, TARGETS, Probe
 from model.judge import Verdict
-from model.world import COMPONENTS, VERBS, Step, World
+from model.world import COMPONENTS, SETTINGS, VERBS, Step, World
 
 # A dimension and its value, such as `way=alias`.
 Pair = tuple[str, str]
@@ -20,12 +20,18 @@ SECURITY = (
     *(*REQUIREMENTS, "authorizer-approves", "authorizer-refuses", "exceptPaths"),
     *("backend-tls-valid", "backend-tls-wrong-name", "address-rule"),
 )
+EDGE_SETTINGS = ("edge-jwt", "edge-authorizer", "listener-set")
+# These pair only with the calls of outside clients.
+EDGE_POLICIES = [f"{name}-{value}" for name in EDGE_SETTINGS for value in SETTINGS[name][1:]]
 POLICIES = (
     *("none", "ALLOW", "DENY", "audit", "jwt", "everybody", "without-from", "rate-limit"),
-    *SECURITY,
+    *(*SECURITY, *EDGE_POLICIES, "direct-access"),
     *(f"guardrail-{it}" for it in GUARDRAIL_FIELDS),
 )
-REACHED = (Verdict.SERVED, Verdict.WRONG_ADDRESS, Verdict.WRONG_NAME)
+REACHED = (
+    *(Verdict.SERVED, Verdict.WRONG_ADDRESS, Verdict.WRONG_NAME),
+    *(Verdict.NO_TOKEN, Verdict.EDGE_UNAPPROVED),
+)
 CHANGES = (
     *("create", "edit", "empty", "move", "unexport"),
     *(f"restart-{it}" for it in COMPONENTS),
@@ -37,7 +43,7 @@ def change_of(before: World, step: Step) -> str:
     if step.verb == "restart":
         return f"restart-{step.subject}"
     if step.verb != "apply":
-        return "unexport" if step.value == "off" else step.verb
+        return "unexport" if (step.verb, step.value) == ("export", "off") else step.verb
     if step.subject.startswith("Workspace/"):
         return "move"
     if step.subject not in before.objects:
@@ -67,6 +73,11 @@ def policies_on(world: World, service: str) -> Iterator[str]:
         yield f"backend-tls-{world.setting('backend-tls', service)}"
     if world.is_changed("clients", service):
         yield "address-rule"
+    for name in EDGE_SETTINGS:
+        if world.is_changed(name, service):
+            yield f"{name}-{world.setting(name, service)}"
+    if world.denies_direct_calls(service):
+        yield "direct-access"
     if judge.policies(world, "TrafficPolicy", service):
         yield "rate-limit"
     for guardrail in judge.guardrails(world, service).values():
@@ -78,6 +89,7 @@ def pairs_of(probe: Probe, policies: Iterable[str], changes: Iterable[str]) -> s
     call = [f"way={probe.way.value}", f"protocol={probe.protocol}"]
     call += [f"caller={probe.caller}", f"origin={probe.origin}"]
     call += ["port=callerTls"] * probe.has_certificate
+    policies = [it for it in policies if probe.caller == OUTSIDE or it not in EDGE_POLICIES]
     dimensions = [[it] for it in call]
     dimensions += [[f"policy={it}" for it in policies], [f"change={it}" for it in changes]]
     return {(a, b) for one, two in itertools.combinations(dimensions, 2) for a in one for b in two}

@@ -1,4 +1,4 @@
-"""An end user's token and all certificates, made with OpenSSL."""
+"""All tokens and certificates, made with OpenSSL."""
 
 import base64
 import json
@@ -6,7 +6,9 @@ import ssl
 import subprocess
 import time
 from pathlib import Path
+from tempfile import NamedTemporaryFile
 
+from harness.federation import Json
 from model.features import NAMESPACES
 from model.judge import CLAIMS
 
@@ -25,13 +27,9 @@ class Credentials:
         directory.mkdir()
         self.openssl("genpkey -algorithm ed25519 -out jwt.key")
         public = self.openssl("pkey -in jwt.key -pubout -outform DER")[-32:]
-        keys = json.dumps({"keys": [{"kty": "OKP", "crv": "Ed25519", "x": encoded(public)}]})
-        self.provider = {"issuer": CLAIMS["iss"], "audiences": [CLAIMS["aud"]], "jwks": keys}
-        parts = [{"alg": "EdDSA"}, CLAIMS | {"exp": int(time.time()) + DAY_SECONDS}]
-        signed = ".".join(encoded(json.dumps(it).encode()) for it in parts)
-        (directory / "signed").write_text(signed)
-        signature = self.openssl("pkeyutl -sign -rawin -inkey jwt.key -in signed")
-        self.jwt = f"{signed}.{encoded(signature)}"
+        self.keys = json.dumps({"keys": [{"kty": "OKP", "crv": "Ed25519", "x": encoded(public)}]})
+        self.provider = {"issuer": CLAIMS["iss"], "audiences": [CLAIMS["aud"]], "jwks": self.keys}
+        self.jwt = self.sign(CLAIMS)
 
         self.openssl(
             "req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout tls.key"
@@ -54,6 +52,15 @@ class Credentials:
             identity = f"spiffe://{TRUST_DOMAIN}/ns/{namespace}/sa/client"
             context.load_cert_chain(*self.issue(namespace, f"URI:{identity}"))
             context.check_hostname = False
+
+    def sign(self, claims: Json) -> str:
+        now = int(time.time())
+        parts = [{"alg": "EdDSA"}, claims | {"iat": now, "exp": now + DAY_SECONDS}]
+        signed = ".".join(encoded(json.dumps(it).encode()) for it in parts)
+        with NamedTemporaryFile(dir=self.directory, buffering=0) as file:
+            file.write(signed.encode())
+            command = f"pkeyutl -sign -rawin -inkey jwt.key -in {Path(file.name).name}"
+            return f"{signed}.{encoded(self.openssl(command))}"
 
     def issue(self, name: str, alternative_name: str) -> tuple[str, str]:
         self.openssl(

@@ -14,6 +14,7 @@ from harness.processes import PATIENCE_SECONDS, output_of, running, wait_for
 from model import documents
 from model.credentials import TRUST_DOMAIN, Credentials
 from model.features import AWAY, GATEWAYS, HOME, RELAYED, TARGETS, Probe, name_of, namespace_of
+from model.sessions import BINDING, Sessions
 from model.world import SETTINGS, Step, World
 
 BLOCK = 150
@@ -44,6 +45,8 @@ class Deployment:
         self.credentials = Credentials(directory / "credentials")
         self.federation = federation = Federation(stack, directory, binary, BLOCK)
         self.processes = {"bridge": federation.control_plane}
+        self.sessions = Sessions(stack, federation, self.credentials)
+        self.enable_sign_in()
         # The revision before each write of `World.history`.
         self.revisions: list[str] = []
         home, away = federation.declare(HOME, "auto"), federation.declare(AWAY, "auto")
@@ -57,11 +60,19 @@ class Deployment:
             for component in ADMIN_PORTS:
                 federation.wait_until_ready(cluster, component)
         objects = [documents.document(key, it, {}) for key, it in world.objects.items()]
+        objects.append(documents.document("RoleBinding/platform", BINDING, {}))
         federation.rialto("apply", "-f", federation.file_of(objects))
         role = ["--role", "administrator", "--scope", "federation"]
         self.api_token = federation.rialto("token", "create", API_TOKEN, *role).strip()
         self.converge(world)
         self.back_up()
+
+    def enable_sign_in(self) -> None:
+        file = self.directory / "bridge.yaml"
+        write(file, json.loads(file.read_text()) | {"oidc": self.sessions.config})
+        self.stop("bridge")
+        self.start("bridge")
+        wait_for("the control plane", lambda: self.federation.rialto("status"))
 
     def node_config(self, cluster: Cluster, home: Path) -> Json:
         config = node_config(cluster, home)
@@ -112,18 +123,20 @@ class Deployment:
             replace_text(cluster.registry, json.dumps(documents.registry(world, name)))
         objects = map(json.dumps, documents.backend_tls(world, self.credentials.ca.read_text()))
         replace_text(self.directory / HOME / "backend-tls" / "all.yaml", "\n---\n".join(objects))
-        for name, gateway in GATEWAYS.items():
-            site = self.directory / name / "tls" / namespace_of(gateway) / "site"
-            replace_text(site / "tls.key", self.credentials.key)
+        for name in GATEWAYS:
             certificate = self.credentials.certificates[world.setting("certificate", name)]
-            replace_text(site / "tls.crt", certificate)
-            objects = map(json.dumps, documents.edge_objects(world, name, self.probes))
+            for namespace in documents.TEAMS:
+                site = self.directory / name / "tls" / namespace / "site"
+                replace_text(site / "tls.key", self.credentials.key)
+                replace_text(site / "tls.crt", certificate)
+            edge = documents.edge_objects(world, name, self.probes, self.credentials.provider)
+            objects = map(json.dumps, edge)
             replace_text(self.directory / name / "objects" / "all.yaml", "\n---\n".join(objects))
 
-    def rialto(self, *arguments: str) -> Ended:
-        server = ["--server", f"http://{self.federation.host}:7601"]
-        token = ["--token-file", str(self.directory / "admin.token")]
-        command = [self.binary, *arguments, *server, *token]
+    def rialto(self, world: World, *arguments: str) -> Ended:
+        command = self.sessions.command(*arguments)
+        if not world.is_signed_in:
+            command += ["--token-file", str(self.directory / "admin.token")]
         return subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_SECONDS)
 
     def request(self, path: str, body: Json | None = None, token: str = "") -> tuple[int, Json]:
@@ -151,9 +164,9 @@ class Deployment:
     def write(self, step: Step, before: World) -> Ended:
         revision = self.get("status")["revision"]
         if step.verb == "revert":
-            ended = self.rialto("revert", self.revisions[-int(step.subject)])
+            ended = self.rialto(before, "revert", self.revisions[-int(step.subject)])
         else:
-            ended = self.rialto(step.verb, "-f", self.file_of(step, before))
+            ended = self.rialto(before, step.verb, "-f", self.file_of(step, before))
         if ended.returncode == 0:
             self.revisions.append(revision)
         return ended
@@ -166,6 +179,10 @@ class Deployment:
             self.back_up()
         elif step.verb == "revoke":
             self.federation.rialto("token", "revoke", API_TOKEN)
+        elif step.verb == "login":
+            self.sessions.log_in(after.logins)
+        elif step.verb == "logout":
+            self.sessions.log_out()
         elif step.verb == "lose":
             self.stop(f"{HOME}/agent", crash=True)
         else:

@@ -1,5 +1,6 @@
 """A world as the files that Rialto reads."""
 
+import json
 from collections.abc import Iterable, Iterator
 
 from clients.secured import annotated
@@ -7,6 +8,7 @@ from clients.ways import route_kind
 from harness.federation import Json, reference, resource
 from model.credentials import SERVER_NAME
 from model.features import (
+    APPROVING,
     AUTHORIZER,
     AWAY,
     CALLERS,
@@ -19,6 +21,7 @@ from model.features import (
     OUTSIDE,
     PORTS,
     PROBES,
+    REFUSING,
     TARGETS,
     VACANT,
     Probe,
@@ -31,8 +34,10 @@ from model.features import (
 from model.world import World
 
 HTTP_PORT, HTTPS_PORT, FIRST_OTHER_PORT = 8080, 8443, 8100
+SHARED_PORTS = {HTTP_PORT: "HTTP", HTTPS_PORT: "HTTPS"}
 CALLER_TLS_PORT = 9444
 AUTHORIZER_HOST = "127.0.8.1"
+TEAMS = sorted({namespace_of(it) for it in TARGETS})
 
 
 def source_of(caller: str) -> str:
@@ -55,6 +60,8 @@ def document(key: str, spec: Json, provider: Json) -> Json:
     if "jwt" in spec:
         spec = spec | {"jwt": provider}
     found = resource(kind, name, spec, *namespace)
+    if kind == "ServiceExport":
+        found["apiVersion"] = "multicluster.x-k8s.io/v1beta1"
     return found if namespace else found | {"metadata": {"name": name}}
 
 
@@ -84,7 +91,8 @@ def registry(world: World, cluster: str) -> Json:
                 "refusing": [refusing_address_of(target)],
                 "foreign": [foreign_address_of(target)],
             }[world.setting("endpoints", target)]
-            services.append(service(target, addresses) | {"export": world.is_exported(target)})
+            export = not world.is_changed("export", target)
+            services.append(service(target, addresses) | {"export": export})
     elif cluster == AWAY:
         services.append(service(VACANT, []))
         for target in ORDINARY:
@@ -128,6 +136,12 @@ def address_rule(world: World, subject: str) -> dict[str, str]:
     return {"allowed-clients" if action == "allow" else "denied-clients": ranges}
 
 
+def token_rule(world: World, subject: str, provider: Json) -> dict[str, str]:
+    if world.setting("edge-jwt", subject) == "other-audience":
+        provider = provider | {"audiences": ["other"]}
+    return {"jwt": json.dumps(provider)} if world.is_changed("edge-jwt", subject) else {}
+
+
 def decoy_of(target: str) -> str:
     """The endpoint of a target's fronts."""
     return f"{endpoint_of(target)}1"
@@ -147,37 +161,76 @@ def edge_port_of(probe: Probe) -> int:
     return FIRST_OTHER_PORT + SITES.index(site_of(probe))
 
 
-def edge_objects(world: World, cluster: str, probes: Iterable[Probe]) -> list[Json]:
+def listeners(world: World, cluster: str, wanted: dict[str, Json]) -> list[Json]:
+    tls = {"tls": {"certificateRefs": [{"name": "site"}]}}
+    return [
+        it
+        | {"name": f"{copy}-{name}", "allowedRoutes": {"namespaces": {"from": "All"}}}
+        | (tls if it["protocol"] == "HTTPS" else {})
+        for name, it in wanted.items()
+        for copy in ("ab" if world.is_changed("listeners", cluster) else "a")
+    ]
+
+
+def listener_of(probe: Probe) -> Json:
+    port = edge_port_of(probe)
+    if port in SHARED_PORTS:
+        hostname = f"{site_of(probe)}.example.com"
+        return {"port": port, "protocol": SHARED_PORTS[port], "hostname": hostname}
+    return {"port": port, "protocol": probe.protocol.upper()}
+
+
+def edge_objects(
+    world: World, cluster: str, probes: Iterable[Probe], provider: Json
+) -> Iterator[Json]:
     namespace, name = GATEWAYS[cluster].split("/")
-    parent = {"namespace": namespace, "name": name}
-    ports: dict[int, Json] = {
-        HTTP_PORT: {"protocol": "HTTP"},
-        HTTPS_PORT: {"protocol": "HTTPS", "tls": {"certificateRefs": [{"name": "site"}]}},
-    }
-    routes = {}
-    for probe in probes:
-        if (probe.caller, probe.origin) == (OUTSIDE, cluster):
-            ports.setdefault(edge_port_of(probe), {"protocol": probe.protocol.upper()})
-            if not world.is_changed("edge-routes", probe.target):
-                settings = address_rule(world, probe.target)
-                routes[site_of(probe)] = annotated(edge_route(probe, parent), settings)
+    gateway = {"namespace": namespace, "name": name}
+    own = {it.lower(): {"port": port, "protocol": it} for port, it in SHARED_PORTS.items()}
+    sites = {site_of(it): it for it in probes if (it.caller, it.origin) == (OUTSIDE, cluster)}
+    for target in sorted({it.target for it in sites.values()}):
+        wanted = {site: listener_of(it) for site, it in sites.items() if it.target == target}
+        parent, settings = gateway, address_rule(world, target)
+        if world.is_changed("listener-set", target):
+            spec: Json = {"parentRef": gateway, "listeners": listeners(world, cluster, wanted)}
+            found = resource("ListenerSet", name_of(target), spec, namespace_of(target))
+            yield annotated(found, settings)
+            parent, settings = {"kind": "ListenerSet", "name": name_of(target)}, {}
+        else:
+            own |= {site: it for site, it in wanted.items() if it["port"] not in SHARED_PORTS}
+        if not world.is_changed("edge-routes", target):
+            settings |= token_rule(world, target, provider)
+            yield from (annotated(edge_route(world, sites[it], parent), settings) for it in wanted)
     if world.is_changed("other-route", cluster):
         backend = reference(name_of(VACANT)) | {"port": PORTS["grpc"]}
         rule = {"matches": [{"headers": [{"name": "x", "value": "y"}]}], "backendRefs": [backend]}
-        spec: Json = {"parentRefs": [parent], "rules": [rule]}
-        routes["other"] = resource(world.setting("other-route", cluster), "other", spec, namespace)
-    listeners = [
-        it
-        | {"name": f"{copy}{port}", "port": port, "allowedRoutes": {"namespaces": {"from": "All"}}}
-        for port, it in ports.items()
-        for copy in ("ab" if world.is_changed("listeners", cluster) else "a")
-    ]
-    spec = {"gatewayClassName": "rialto", "listeners": listeners}
-    settings = {"http3": "true"} | address_rule(world, cluster)
-    return [annotated(resource("Gateway", name, spec, namespace), settings), *routes.values()]
+        spec = {"parentRefs": [gateway], "rules": [rule]}
+        yield resource(world.setting("other-route", cluster), "other", spec, namespace)
+    spec = {"gatewayClassName": "rialto", "listeners": listeners(world, cluster, own)}
+    spec["allowedListeners"] = {"namespaces": {"from": world.setting("allowed-listeners", cluster)}}
+    settings = address_rule(world, cluster) | token_rule(world, cluster, provider)
+    yield annotated(resource("Gateway", name, spec, namespace), settings | {"http3": "true"})
+    yield authorizer_grant()
 
 
-def edge_route(probe: Probe, parent: Json) -> Json:
+def authorizer_grant() -> Json:
+    group = "gateway.networking.k8s.io"
+    routes = [{"group": group, "kind": "HTTPRoute", "namespace": it} for it in TEAMS]
+    spec = {"from": routes, "to": [reference(name_of(AUTHORIZER))]}
+    grant = resource("ReferenceGrant", "routes", spec, namespace_of(AUTHORIZER))
+    return grant | {"apiVersion": f"{group}/v1beta1"}
+
+
+def external_auth(decision: str) -> Json:
+    backend = reference(name_of(AUTHORIZER))
+    authorizer = {
+        "protocol": "HTTP",
+        "backendRef": backend | {"namespace": namespace_of(AUTHORIZER), "port": PORTS["http"]},
+        "http": {"path": APPROVING if decision == "approves" else REFUSING},
+    }
+    return {"type": "ExternalAuth", "externalAuth": authorizer}
+
+
+def edge_route(world: World, probe: Probe, parent: Json) -> Json:
     name = name_of(probe.dialled)
     backend: Json = {"name": name} if probe.way is Way.EDGE_SERVICE else reference(name)
     spec: Json = {
@@ -186,4 +239,7 @@ def edge_route(probe: Probe, parent: Json) -> Json:
     }
     if probe.request.has_requests:
         spec["hostnames"] = [f"{site_of(probe)}.example.com"]
+    decision = world.setting("edge-authorizer", probe.target)
+    if decision != "none" and route_kind(probe.request) == "HTTPRoute":
+        spec["rules"][0]["filters"] = [external_auth(decision)]
     return resource(route_kind(probe.request), site_of(probe), spec, namespace_of(probe.target))

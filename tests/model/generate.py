@@ -6,16 +6,18 @@ from random import Random
 
 from harness.federation import Json
 from model import judge
-from model.coverage import Coverage, pairs_of, valid_pairs
+from model.coverage import EDGE_SETTINGS, Coverage, pairs_of, valid_pairs
 from model.features import (
     APPROVING,
     AUTHORIZER,
     CLUSTERS,
     EXTERNAL,
     GATEWAYS,
+    HEADLESS,
     HOME,
     NAMESPACES,
     ORDINARY,
+    OUTSIDE,
     PATHS,
     PORTS,
     PROBES,
@@ -98,6 +100,7 @@ class Generator:
         weights: Weights = {self.access_policy: 7, self.guardrail: 4, self.traffic_policy: 1.5}
         weights |= {self.emptied: 3, self.workspace: 3, self.way: 3, self.setting: 9}
         weights |= {self.operation: 6, self.repair: 2 + 30 * closed**2}
+        weights |= {self.edge_setting: 7, self.export: 3, self.session: 3}
         count = CANDIDATES if self.chance(0.5) and self.planned.seen != valid_pairs() else 1
         for _ in range(count):
             step, after = self.draw(weights)
@@ -225,13 +228,42 @@ class Generator:
         return Step("delete", key)
 
     def setting(self) -> Step:
-        name = self.random.choice([*SETTINGS, *["export"] * 3, "endpoints", "backend-tls"])
+        names = [it for it in SETTINGS if it not in EDGE_SETTINGS]
+        name = self.random.choice([*names, *["export"] * 3, "endpoints", "backend-tls"])
         value = self.random.choice(SETTINGS[name][1:])
         if name == "backend-tls" or (name == "clients" and self.chance(0.6)):
             return Step(name, self.random.choice(self.targets), value)
         possible = ORDINARY if value == "foreign" else set(TARGETS) - {EXTERNAL}
         target = self.random.choice([it for it in self.targets if it in possible])
         return Step(name, target if name in ("export", "endpoints", "edge-routes") else HOME, value)
+
+    def edge_setting(self) -> Step:
+        outside = [it for it in self.probes if it.caller == OUTSIDE]
+        served = [it for it in outside if judge.verdict(self.world, it) is judge.Verdict.SERVED]
+        probe = self.random.choice(served or outside or self.probes)
+        name, subject = self.random.choice([*EDGE_SETTINGS, "clients"]), probe.target
+        if name == "listener-set" and judge.has_listener_set(self.world, probe):
+            name, subject = "allowed-listeners", probe.origin
+        elif name in ("edge-jwt", "clients") and self.chance(0.4):
+            subject = probe.origin
+        return Step(name, subject, self.random.choice(SETTINGS[name][1:]))
+
+    def export(self) -> Step:
+        """Only the control plane's export has `directAccess`, so the registry's must go first."""
+        targets = [it for it in self.targets if it != EXTERNAL]
+        withdrawn = [it for it in targets if self.world.is_changed("export", it)]
+        target = self.random.choice(withdrawn or targets)
+        if not withdrawn:
+            return Step("export", target, "off")
+        spec: Json = {"directAccess": "Allow" if self.world.denies_direct_calls(target) else "Deny"}
+        if target == HEADLESS:
+            spec["endpointIps"] = True
+        return Step("apply", f"ServiceExport/{target}", spec)
+
+    def session(self) -> Step:
+        if not self.world.is_signed_in:
+            return Step("login", "user")
+        return self.random.choice([Step("logout", "user"), Step("restart", "control-plane")])
 
     def operation(self) -> Step:
         return self.random.choice(

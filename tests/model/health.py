@@ -25,8 +25,8 @@ from model.world import World
 class Health:
     def __init__(self, traffic: Traffic, world: World) -> None:
         self.traffic, self.deployment, self.world = traffic, traffic.deployment, world
-        checks = self.deployment.get("check")["items"]
-        self.problems = [it for it in checks if it["level"] in ("warning", "failed")]
+        self.checks = self.deployment.get("check")["items"]
+        self.problems = [it for it in self.checks if it["level"] in ("warning", "failed")]
 
     def reports(self, *words: str) -> bool:
         """Whether one problem of `rialto check` has all these words."""
@@ -34,6 +34,7 @@ class Health:
 
     def check(self, probes: Sequence[Probe]) -> Iterator[Disagreement]:
         targets = sorted({it.target for it in probes})
+        yield from self.direct_calls(targets)
         if not self.world.has_agent:
             yield from self.stale([it for it in targets if self.world.is_exported(it)])
             return
@@ -45,6 +46,16 @@ class Health:
         for probe in probes:
             if probe.way is Way.ROUTE and judge.verdict(self.world, probe) is Verdict.SERVED:
                 yield from self.failover(probe)
+            is_rejected = judge.rejects_listener_set(self.world, probe)
+            if is_rejected and not self.reports(f"ListenerSet {probe.target}", "allows no"):
+                yield Disagreement("check overlooks a ListenerSet that is not allowed", probe)
+
+    def direct_calls(self, targets: list[str]) -> Iterator[Disagreement]:
+        if claim := re.search(r'"closed: [^"]*', json.dumps(self.checks)):
+            yield Disagreement("check says that direct calls are closed", HOME, claim[0])
+        for target in targets:
+            if self.world.denies_direct_calls(target) != self.reports(target, "direct calls"):
+                yield Disagreement("check is wrong about direct calls", target)
 
     def stale(self, targets: list[str]) -> Iterator[Disagreement]:
         if not self.reports("agent", HOME):
@@ -54,7 +65,7 @@ class Health:
             row = self.deployment.get(f"views/{service_path(target)}")["row"]
             if row["level"] == "healthy":
                 yield Disagreement("the web UI shows stale data as healthy", target, row["text"])
-            printed = self.deployment.rialto("describe", "service", target).stdout
+            printed = self.deployment.rialto(self.world, "describe", "service", target).stdout
             for line in re.findall(r".*1/1 healthy.*", printed):
                 if "unknown" not in line:
                     yield Disagreement("describe shows stale data as healthy", target, line)

@@ -6,6 +6,7 @@ from enum import Enum
 from fnmatch import fnmatchcase
 from typing import Any
 
+from clients.ways import route_kind
 from harness.federation import Json
 from model.features import (
     APPROVING,
@@ -30,6 +31,8 @@ class Verdict(Enum):
     NOT_HTTP = "denied because it is not HTTP"
     UNAPPROVED = "that an authorizer does not approve"
     WRONG_ADDRESS = "from an address that the edge refuses"
+    NO_TOKEN = "without the token that the edge demands"
+    EDGE_UNAPPROVED = "that an edge's authorizer does not approve"
     WRONG_NAME = "to an endpoint whose certificate has another name"
     UNEXPORTED = "to a service that is not exported"
     NO_WAY = "by a name or route that is gone"
@@ -48,18 +51,16 @@ class Verdict(Enum):
 
 
 def verdict(world: World, probe: Probe) -> Verdict:
-    if probe.caller == OUTSIDE and not edge_accepts(world, probe):
-        return Verdict.NO_ENTRY
-    address_rules = {world.setting("clients", it) for it in (probe.origin, probe.target)}
-    if probe.caller == OUTSIDE and address_rules & {"allow-others", "deny-caller"}:
-        return Verdict.WRONG_ADDRESS
+    if probe.caller == OUTSIDE and (refused := edge_refusal(world, probe)):
+        return refused
     if not way_exists(world, probe):
         return Verdict.NO_WAY
     if probe.way is not Way.EDGE_SERVICE and not world.is_exported(probe.target):
         return Verdict.UNEXPORTED
     if denied := denial(world, probe):
         return denied
-    if authorizers(world, probe) and any("requests" in it for it in limits(world, AUTHORIZER)):
+    needs_approval = authorizers(world, probe) or has_edge_authorizer(world, probe)
+    if needs_approval and any("requests" in it for it in limits(world, AUTHORIZER)):
         # The calls to the authorizer may have used up its own rate limit.
         return Verdict.UNSPECIFIED
     if world.is_changed("endpoints", probe.target):
@@ -72,8 +73,46 @@ def verdict(world: World, probe: Probe) -> Verdict:
     return Verdict.SERVED
 
 
+def edge_refusal(world: World, probe: Probe) -> Verdict | None:
+    """docs/reference/edge.md. The Gateway's restrictions also hold for its ListenerSets."""
+    if not edge_accepts(world, probe):
+        return Verdict.NO_ENTRY
+    if client_rules(world, probe, "clients") & {"allow-others", "deny-caller"}:
+        return Verdict.WRONG_ADDRESS
+    satisfied = {"required"} if probe.has_jwt and probe.request.has_requests else set()
+    if client_rules(world, probe, "edge-jwt") - satisfied:
+        return Verdict.NO_TOKEN
+    refuses = world.setting("edge-authorizer", probe.target) == "refuses"
+    # The edge calls the authorizer with its own identity.
+    if has_edge_authorizer(world, probe) and (refuses or denial_by(world, AUTHORIZER, probe)):
+        return Verdict.EDGE_UNAPPROVED
+    return None
+
+
+def client_rules(world: World, probe: Probe, name: str) -> set[str]:
+    """The values of a setting on the Gateway and on the routes that a call passes."""
+    subjects = (probe.origin, probe.target) if probe.caller == OUTSIDE else ()
+    return {world.setting(name, it) for it in subjects if world.is_changed(name, it)}
+
+
+def has_edge_authorizer(world: World, probe: Probe) -> bool:
+    has_filter = route_kind(probe.request) == "HTTPRoute"
+    return has_filter and bool(client_rules(world, probe, "edge-authorizer"))
+
+
+def has_listener_set(world: World, probe: Probe) -> bool:
+    return probe.caller == OUTSIDE and world.is_changed("listener-set", probe.target)
+
+
+def rejects_listener_set(world: World, probe: Probe) -> bool:
+    allowing = ("All", "Same") if namespace_of(probe.target) == probe.namespace else ("All",)
+    is_allowed = world.setting("allowed-listeners", probe.origin) in allowing
+    return has_listener_set(world, probe) and not is_allowed
+
+
 def edge_accepts(world: World, probe: Probe) -> bool:
     has_listener = not world.is_changed("listeners", probe.origin)
+    has_listener &= not rejects_listener_set(world, probe)
     return has_listener and not world.is_changed("edge-routes", probe.target)
 
 

@@ -13,6 +13,7 @@ from model.world import Step, World
 SHARING_SECONDS = 5
 # The gateway and the edge each let one call through, however small their share is.
 SPARE_CALLS = 2
+REFILLING = ("restart", "restore", "edge-routes", "listeners", "listener-set", "allowed-listeners")
 
 
 class Limits:
@@ -32,7 +33,7 @@ class Limits:
                 )
                 for it in (before, after)
             )
-            if old != new or step.verb in ("restart", "restore", "edge-routes", "listeners"):
+            if old != new or step.verb in REFILLING:
                 del self.at_least[bucket]
 
     def has_room(self, world: World, probe: Probe) -> bool:

@@ -20,13 +20,17 @@ def check_plan(
 ) -> Iterator[Disagreement]:
     option = "-f" if step.verb == "apply" else "--delete-file"
     file = deployment.file_of(step, before)
-    ended = deployment.rialto("plan", option, file, "--fail-on", "disruption", "-o", "json")
+    ended = deployment.rialto(before, "plan", option, file, "--fail-on", "disruption", "-o", "json")
     if ended.returncode not in (0, STOPPED):
-        if deployment.rialto(step.verb, "--dry-run", "-f", file).returncode == 0:
+        if deployment.rialto(before, step.verb, "--dry-run", "-f", file).returncode == 0:
             yield Disagreement("plan rejects a valid change", step.subject, ended.stderr)
         return
     impact = json.loads(ended.stdout)["impact"]
     said = json.dumps({it: impact[it] for it in ("denials", "failures", "caveats")})
+    for service in after.of_kind("ServiceExport"):
+        is_new = after.denies_direct_calls(service) and not before.denies_direct_calls(service)
+        if is_new and "stay open" not in said:
+            yield Disagreement("plan omits that direct calls stay open", service, said)
     yield from check_gains(
         "plan", {it["service"] for it in impact.get("gains", [])}, before, after, probes
     )

@@ -8,6 +8,7 @@ from harness.federation import Json
 from model import documents, judge
 from model.deployment import Deployment, service_path
 from model.features import (
+    AUTHORIZER,
     GATEWAYS,
     HOME,
     INDIRECT,
@@ -21,6 +22,9 @@ from model.features import (
 from model.judge import Verdict
 from model.traffic import Traffic, host_of
 from model.world import World
+
+# `explain` names what these calls lack, but verifies no token and calls no authorizer.
+CONDITIONAL = (Verdict.UNAPPROVED, Verdict.EDGE_UNAPPROVED, Verdict.NO_TOKEN)
 
 
 def is_caller(line: Json, probe: Probe) -> bool:
@@ -45,6 +49,7 @@ def check(traffic: Traffic, world: World, probes: Sequence[Probe]) -> Iterator[D
     for target in sorted({it.target for it in probes}):
         own = {it: verdict for it, verdict in direct.items() if it.target == target}
         yield from description(deployment, world, target, own)
+        yield from direct_calls(deployment, world, target)
         if own:
             yield from who_can_call(deployment, target, own)
             yield from suggestion(traffic, world, target, own)
@@ -56,7 +61,7 @@ def explanations(
     # `explain` traces a call without a certificate.
     for probe in (replace(it, has_certificate=False) for it in probes):
         verdict = judge.verdict(world, probe)
-        if verdict.is_refusal or verdict in (Verdict.SERVED, Verdict.NO_ENTRY):
+        if verdict.is_refusal or verdict in (Verdict.SERVED, Verdict.NO_ENTRY, *CONDITIONAL):
             yield from explain(deployment, world, probe, verdict)
 
 
@@ -81,8 +86,8 @@ def explain(
     for words in conditions(world, probe, verdict):
         if words not in json.dumps(said):
             yield Disagreement(f"explain omits `{words}`", probe, json.dumps(said))
-    # It does not call an authorizer.
-    if verdict is not Verdict.UNAPPROVED and said.get("allowed") != (verdict is Verdict.SERVED):
+    is_certain = verdict not in CONDITIONAL or not request.has_requests
+    if is_certain and said.get("allowed") != (verdict is Verdict.SERVED):
         rule = f"explain is wrong about a call {verdict.value}"
         yield Disagreement(rule, probe, said.get("outcome") or json.dumps(said))
 
@@ -95,6 +100,35 @@ def conditions(world: World, probe: Probe, verdict: Verdict) -> Iterator[str]:
         yield "depends on the authorizer"
     if verdict is Verdict.SERVED and probe.origin == HOME and judge.is_encrypted(world, probe):
         yield "BackendTLSPolicy"
+    # `explain --gateway` does not mention direct calls.
+    is_served_workload = verdict is Verdict.SERVED and probe.caller != OUTSIDE
+    if is_served_workload and world.denies_direct_calls(probe.dialled):
+        yield f"direct calls in {HOME} are open"
+    if verdict is Verdict.SERVED and judge.has_listener_set(world, probe):
+        yield f"listener {probe.target}/"
+    if verdict is not Verdict.NO_ENTRY and probe.request.has_requests:
+        if judge.client_rules(world, probe, "edge-jwt"):
+            yield f"needs a token of {judge.CLAIMS['iss']}"
+        if judge.has_edge_authorizer(world, probe):
+            yield AUTHORIZER
+
+
+def direct_calls(deployment: Deployment, world: World, target: str) -> Iterator[Disagreement]:
+    """docs/tasks/direct-calls.md: nothing closes them on machines."""
+    if not world.denies_direct_calls(target):
+        return
+    rows = {it["service"]: it for it in deployment.get("access-matrix")["rows"]}
+    for report, said in {
+        "who-can-call": deployment.get(f"{service_path(target)}/callers"),
+        "the web UI": deployment.get(f"views/{service_path(target)}"),
+        "the access matrix": rows.get(target, {}),
+    }.items():
+        states = {cluster: it["state"] for cluster, it in said.get("directAccess", {}).items()}
+        if states != {HOME: "Open"}:
+            yield Disagreement(f"{report} is wrong about direct calls", target, str(states))
+    printed = deployment.rialto(world, "describe", "service", target).stdout
+    if f"direct calls in {HOME} are open" not in printed:
+        yield Disagreement("describe is wrong about direct calls", target, printed)
 
 
 def who_can_call(

@@ -22,7 +22,6 @@ OTHER_KINDS = {
     "GRPCRoute",
     "Role",
     "RoleBinding",
-    "ServiceExport",
     "TLSRoute",
 }
 

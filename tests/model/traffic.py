@@ -9,6 +9,9 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from dataclasses import replace
 
+from aioquic.h3.connection import H3Connection
+from aioquic.quic.connection import QuicConnection
+
 from clients.http3 import Http3Client
 from clients.probes import Call, Protocol, new_token
 from harness.processes import Address
@@ -37,6 +40,8 @@ RESPONSE_SECONDS = 3
 # For datagrams and mirrored requests, which nobody confirms.
 ARRIVAL_SECONDS = 0.5
 FORGED_CALLER = ("x-forwarded-client-cert", "URI=forged")
+# Besides denials, these end an open call.
+REVOKING = (Verdict.UNEXPORTED, Verdict.NO_ENTRY, Verdict.WRONG_ADDRESS, Verdict.NO_TOKEN)
 
 
 def arrival_of(probe: Probe, token: bytes) -> Arrival | None:
@@ -152,6 +157,11 @@ class Http3Call(ProbeCall):
     def begin(self, request: Protocol, address: Address, complete: bool) -> None:
         self.token = new_token()
         self.client = client = Http3Client(address, documents.source_of(OUTSIDE))
+        # The server name selects the listener, and the client's own is fixed.
+        config = replace(client.quic.configuration, server_name=host_of(self.probe))
+        client.quic = QuicConnection(configuration=config)
+        client.quic.connect(address, time.monotonic())
+        client.h3 = H3Connection(client.quic)
         # A connected socket learns at once that the port is closed.
         client.socket.connect(address)
         headers = {":authority": host_of(self.probe), "x-token": self.token.decode()}
@@ -204,6 +214,8 @@ class Traffic:
         self.probes = deployment.probes
         self.limits = Limits()
         self.open: dict[Probe, ProbeCall] = {}
+        # Open calls that the last change ends, even if new ones are served.
+        self.ending: set[Probe] = set()
         # Tokens that must not arrive, however late.
         self.forbidden: list[tuple[Probe, bytes, Verdict]] = []
         # Tokens since the last change, on new and on open calls. A late arrival counts too.
@@ -295,6 +307,17 @@ class Traffic:
             for it in self.open
             if any(new not in judge.authorizers(before, it) for new in judge.authorizers(after, it))
         )
+        self.ending = {
+            it
+            for it in self.open
+            if judge.has_edge_authorizer(after, it) and not judge.has_edge_authorizer(before, it)
+        }
+        # Nor does it say whether a listener that moves to another object is the same one.
+        self.release(
+            it
+            for it in self.open
+            if judge.has_listener_set(before, it) != judge.has_listener_set(after, it)
+        )
         if step.verb in ("restart", "restore"):
             self.delivered.clear()
         if step.verb == "restart" and step.subject in ("gateway", "edge"):
@@ -310,12 +333,12 @@ class Traffic:
         await_arrival(tokens)
         for probe, verdict in verdicts.items():
             arrived = has_arrived(probe, tokens[probe])
-            if verdict is Verdict.SERVED and not self.has_passed(probe, "open", tokens[probe]):
+            if probe in self.ending:
+                if arrived:
+                    yield Disagreement("a call outlives its route's first authorizer", probe)
+            elif verdict is Verdict.SERVED and not self.has_passed(probe, "open", tokens[probe]):
                 yield Disagreement("an allowed open call ends", probe)
-            elif arrived and (
-                verdict.is_denial
-                or verdict in (Verdict.UNEXPORTED, Verdict.NO_ENTRY, Verdict.WRONG_ADDRESS)
-            ):
+            elif arrived and (verdict.is_denial or verdict in REVOKING):
                 yield Disagreement(f"a call {verdict.value} stays open", probe)
 
     def release(self, probes: Iterable[Probe]) -> None:

@@ -126,6 +126,7 @@ class Walker:
         yield from self.about_calls([*traffic.violations(), *wrong])
         yield from self.new(self.eventually(lambda: traffic.send_on_open_calls(world)))
         traffic.release(it for it in traffic.open if judge.verdict(world, it) is not Verdict.SERVED)
+        traffic.release(traffic.ending & set(traffic.open))
         for check in (
             partial(reports.explanations, self.deployment, world, self.probes),
             partial(reports.check, traffic, world, self.probes),
@@ -133,6 +134,7 @@ class Walker:
         ):
             yield from self.new(self.lasting(check))
         yield from self.about_calls(traffic.violations())
+        yield from self.new(self.deployment.sessions.check(world))
         status, _ = self.deployment.request("tenants", token=self.deployment.api_token)
         if (status == 200) != world.has_api_token:
             rule = "a valid API token fails" if world.has_api_token else "an ended API token works"

@@ -10,6 +10,7 @@ from model.features import (
     HOME,
     ORDINARY,
     PORTS,
+    TARGETS,
     Way,
     endpoint_of,
     front_of,
@@ -34,9 +35,19 @@ SETTINGS = {
     "backend-tls": ("none", "valid", "wrong-name"),
     # The address rule of a cluster's Gateway, or of the edge routes to a target.
     "clients": ("all", "allow-caller", "allow-others", "deny-caller", "deny-others"),
+    # The `jwt` setting of the same.
+    "edge-jwt": ("none", "required", "other-audience"),
+    # The `ExternalAuth` filter of the HTTP routes to a target.
+    "edge-authorizer": ("none", "approves", "refuses"),
+    # Whether a target's listeners and address rule are in a ListenerSet of its namespace.
+    "listener-set": ("off", "on"),
+    "allowed-listeners": ("All", "Same", "None"),
 }
 COMPONENTS = ("control-plane", "agent", "gateway", "dns", "edge")
-VERBS = ("apply", "delete", "revert", "backup", "restore", "revoke", "restart", "lose", *SETTINGS)
+VERBS = (
+    *("apply", "delete", "revert", "backup", "restore", "revoke", "restart", "lose"),
+    *("login", "logout", *SETTINGS),
+)
 
 
 def initial_objects() -> Objects:
@@ -107,6 +118,10 @@ class World:
     history: tuple[Objects, ...] = ()
     has_agent: bool = True
     has_api_token: bool = True
+    # Sessions are numbered from 1. While signed in, commands use the last one.
+    logins: int = 0
+    sessions: frozenset[int] = frozenset()
+    is_signed_in: bool = False
     # Without one, the backup is of the initial state.
     backup: "World | None" = None
 
@@ -119,7 +134,10 @@ class World:
     def is_exported(self, service: str) -> bool:
         if service == EXTERNAL:
             return EXTERNAL_KEY in self.objects
-        return not self.is_changed("export", service)
+        return not self.is_changed("export", service) or f"ServiceExport/{service}" in self.objects
+
+    def denies_direct_calls(self, service: str) -> bool:
+        return self.objects.get(f"ServiceExport/{service}", {}).get("directAccess") == "Deny"
 
     def of_kind(self, kind: str) -> Objects:
         prefix = f"{kind}/"
@@ -137,6 +155,13 @@ class World:
 
     def after(self, step: Step) -> "World | None":
         """None if the step makes no sense here, as when shrinking has removed an earlier one."""
+        world = self.changed_by(step)
+        # The manual does not say whose options hold if the registry exports the service too.
+        if world and all(world.is_changed("export", it) for it in world.of_kind("ServiceExport")):
+            return world
+        return None
+
+    def changed_by(self, step: Step) -> "World | None":
         match step.verb:
             case "apply" if self.rejects(step):
                 return self
@@ -152,7 +177,15 @@ class World:
                 saved = self.backup or World()
                 has_token = saved.has_api_token and step.subject != "new-token"
                 restored = replace(self, objects=saved.objects, history=(), has_api_token=has_token)
+                sessions = frozenset() if step.subject == "new-token" else saved.sessions
+                is_signed_in = self.is_signed_in and self.logins in sessions
+                restored = replace(restored, sessions=sessions, is_signed_in=is_signed_in)
                 return replace(restored, backup=restored)
+            case "login" if not self.is_signed_in:
+                sessions = self.sessions | {self.logins + 1}
+                return replace(self, logins=self.logins + 1, sessions=sessions, is_signed_in=True)
+            case "logout" if self.is_signed_in:
+                return replace(self, sessions=self.sessions - {self.logins}, is_signed_in=False)
             case "revoke" if self.has_api_token:
                 return replace(self, has_api_token=False)
             case "restart":
@@ -170,7 +203,8 @@ class World:
         return self.has_agent and self.setting(step.verb, step.subject) != step.value
 
     def written(self, objects: Objects) -> "World | None":
-        needs_agent = objects.get(EXTERNAL_KEY) != self.objects.get(EXTERNAL_KEY)
+        exports = (EXTERNAL_KEY, *(f"ServiceExport/{it}" for it in TARGETS))
+        needs_agent = any(objects.get(it) != self.objects.get(it) for it in exports)
         if objects == self.objects or (needs_agent and not self.has_agent):
             return None
         return replace(self, objects=objects, history=(*self.history, self.objects))
