@@ -5,18 +5,6 @@
 if [ -z "$KUBEBOX" ]; then step "direct calls are checked only on kubebox"; return; fi
 
 bank() { k "$EAST" --namespace bank "$@"; }
-on_east_nodes() { # NFT-SCRIPT
-  local node
-  for node in "/run/netns/${KUBEBOX_EAST% *}"{,-2}; do
-    [ ! -e "$node" ] || nsenter --net="$node" nft -f - <<<"$1"
-  done
-}
-enforce() {
-  local rules
-  rules=$(k "$EAST" get namespaces,pods,networkpolicies --all-namespaces -o json |
-    python3 tests/kubernetes/network_policies.py)
-  on_east_nodes "$rules"
-}
 bank_call() { # POD HOST PORT
   bank exec "$1" -- sh -c "printf 'GET / HTTP/1.0\r\n\r\n' | nc -w 3 $2 $3"
 }

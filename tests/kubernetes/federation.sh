@@ -231,3 +231,18 @@ in_pod() { k "$1" --namespace shop exec "$2" -- sh -c "$3"; }
 call() {
   in_pod "$1" "$2" "printf 'GET / HTTP/1.0\r\n\r\n' | nc -w 5 $3 ${4:-80}"
 }
+
+on_east_nodes() { # NFT-SCRIPT
+  local node
+  for node in "/run/netns/${KUBEBOX_EAST% *}"{,-2}; do
+    [ ! -e "$node" ] || nsenter --net="$node" nft -f - <<<"$1"
+  done
+}
+
+# Turns east's NetworkPolicies into the nftables table `policies`; kubebox enforces none itself.
+enforce() {
+  local rules
+  rules=$(k "$EAST" get namespaces,pods,networkpolicies --all-namespaces -o json |
+    python3 tests/kubernetes/network_policies.py)
+  on_east_nodes "$rules"
+}

@@ -1,77 +1,24 @@
 """Runs the manual's `console` blocks, page after page, on one demo."""
 
-import json
-import os
 import re
-import subprocess
 import time
 from collections.abc import Iterator
-from contextlib import closing
-from dataclasses import dataclass
-from http.client import HTTPConnection
 from pathlib import Path
 
 import pytest
 
-from harness.processes import PATIENCE_SECONDS, running, wait_for
+from manual.demo import Demo, running_demo
 from manual.examples import Example, examples, match
 from manual.pages import blocks, manual, name_of
 
 # For a repeated command; the slowest effect that a page waits for is a failback of ten seconds.
 SETTLE_SECONDS = 30
 PAGES = [page for page in manual() if any(it.language == "console" for it in blocks(page))]
-CHANGED_KINDS = (
-    "clusters workspaces serviceexports httproutes tcproutes udproutes "
-    "accesspolicies failoverpolicies trafficpolicies tenants roles rolebindings apitokens "
-    "guardrails"
-)
-
-
-@dataclass
-class Demo:
-    environment: dict[str, str]
-
-    def shell(self, command: str, directory: Path) -> "subprocess.CompletedProcess[str]":
-        return subprocess.run(
-            ["bash", "-c", command],
-            cwd=directory,
-            env=self.environment,
-            stdin=subprocess.DEVNULL,
-            stdout=subprocess.PIPE,
-            stderr=subprocess.STDOUT,
-            encoding="utf-8",
-            timeout=PATIENCE_SECONDS,
-        )
-
-    def resources(self) -> set[str]:
-        """The kind, name and spec of every resource that a page may change."""
-        token = Path(self.environment["RIALTO_TOKEN_FILE"]).read_text().strip()
-        address = self.environment["RIALTO_SERVER"].removeprefix("http://")
-        items = []
-        with closing(HTTPConnection(address, timeout=PATIENCE_SECONDS)) as api:
-            for kind in CHANGED_KINDS.split():
-                api.request("GET", f"/api/v1/{kind}", headers={"Authorization": f"Bearer {token}"})
-                items += json.load(api.getresponse())["items"]
-        return {f"{it['kind']} {it['metadata']['name']} {it.get('spec')}" for it in items}
 
 
 @pytest.fixture(scope="module")
 def demo(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Demo]:
-    directory = tmp_path_factory.mktemp("manual")
-    binary = directory / "rialto"
-    binary.symlink_to(os.environ["RIALTO"])
-    log = directory / "demo.log"
-    options = ["--folder", str(directory / "demo"), "--network", "namespaces"]
-    with running([binary, "demo", *options, "--rest", "127.0.0.1:0"], log) as process:
-
-        def exported() -> re.Match[str] | None:
-            assert process.poll() is None, f"the demo did not start: {log.read_text()}"
-            return re.search(r"^export (RIALTO_.*)\n", log.read_text(), re.MULTILINE)
-
-        variables = wait_for("the demo's `export` line", exported)[1].split()
-        environment = dict(variable.split("=", 1) for variable in variables)
-        started = Demo(environment | {"PATH": f"{directory}:{os.environ['PATH']}"})
-        wait_for("the demo", lambda: started.shell("rialto demo ps", directory).returncode == 0)
+    with running_demo(tmp_path_factory.mktemp("manual")) as started:
         yield started
 
 
