@@ -1,7 +1,11 @@
-"""A blocking HTTP/3 client on aioquic."""
+"""A blocking HTTP/3 client on aioquic.
+
+`python -m clients.http3 ADDRESS PORT PATH [NAME:VALUE...]` prints a response's status and body.
+"""
 
 import socket
 import ssl
+import sys
 import time
 from collections import defaultdict
 from collections.abc import Callable
@@ -96,3 +100,16 @@ class Http3Client:
                 else:
                     continue
                 self.replies[part.stream_id].is_complete |= part.stream_ended
+
+
+def main() -> None:
+    host, port, path, *headers = sys.argv[1:]
+    client = Http3Client(Address(host, int(port)))
+    reply = client.get(path, dict(it.split(":", 1) for it in headers))
+    print(reply.status, reply.body.decode())
+    client.quic.close()
+    client.run_until(lambda: True)
+
+
+if __name__ == "__main__":
+    main()
