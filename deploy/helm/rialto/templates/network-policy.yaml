@@ -21,6 +21,9 @@ spec:
   # Gateways of other clusters, and callers of imported services.
   - ports: [{port: 9443, protocol: UDP}, {port: 9443}]
   - ports: [{port: 20000, endPort: 29999, protocol: UDP}, {port: 20000, endPort: 29999}]
+  {{- if dig "certificateSecret" "" ($.Values.callerTls | default dict) }}
+  - ports: [{port: 9444}]
+  {{- end }}
   {{- else if and (eq $part "agent") (dig "enabled" false ($.Values.edge | default dict)) }}
   # Edge gateways run in the namespaces of their Gateways.
   - ports: [{port: 9905}]
