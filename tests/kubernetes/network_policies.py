@@ -36,6 +36,7 @@ def port_matches(rule: Object, pod: Object) -> list[str]:
     numbers = {port.get("name"): port["containerPort"] for port in declared}
     return [
         f"{it['protocol'].lower()} dport {numbers.get(it['port'], it['port'])}"
+        + (f"-{it['endPort']}" if "endPort" in it else "")
         for it in rule.get("ports", [])
     ] or [""]
 
