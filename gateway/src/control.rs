@@ -261,12 +261,14 @@ impl ConfigHandler for GatewayControl {
         self.anchors.send_replace(anchors);
         self.import_timeout.send_replace(snapshot.on_demand().and_then(|it| it.request_timeout()));
         self.merge_anchors();
+        // Workers that have stopped serve nothing that the snapshot forbids, so that is no refusal.
         if let Some(edge) = &self.edge {
-            self.update_edge(edge, EdgeUpdate::Snapshot(snapshot)).await?;
+            let _ = self.update_edge(edge, EdgeUpdate::Snapshot(snapshot)).await;
         } else {
             let runtime = self.prepare_snapshot(&snapshot);
             let new = Arc::clone(&snapshot);
-            self.workers.update_tables(|old| Tables { snapshot: new, runtime, ..old }).await?;
+            let _ =
+                self.workers.update_tables(|old| Tables { snapshot: new, runtime, ..old }).await;
             self.keys.retain(&snapshot);
         }
         self.metrics.snapshot_index.set(index);

@@ -91,7 +91,7 @@ async fn an_edge_restarts_from_disk_without_its_agent_and_the_control_plane() {
         });
         let config = serde_json::from_value(config).expect("a configuration");
         let edge = Gateway::start_edge(config).await.expect("starts");
-        let admin = edge.admin_address();
+        let (admin, control) = (edge.admin_address(), Arc::clone(&edge.control));
         let stop = CancellationToken::new();
         let running = tokio::spawn(edge.run_until(stop.clone()));
         ready(admin).await;
@@ -109,6 +109,7 @@ async fn an_edge_restarts_from_disk_without_its_agent_and_the_control_plane() {
         }
         stop.cancel();
         running.await.expect("no panic").expect("stops in order");
+        control.apply(Arc::default()).await.expect("stopped workers refuse no snapshot");
     }
     let log = std::fs::read_to_string(dir.path().join("access.log")).expect("a log");
     let line: serde_json::Value =
