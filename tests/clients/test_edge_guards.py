@@ -161,16 +161,25 @@ def test_keys_come_only_from_an_allowed_origin_and_may_rotate(site):
     expect(200, url, *bearer(site))
 
 
-def test_a_misspelt_restriction_closes_its_listener_or_the_gateway(site):
+def test_an_invalid_restriction_closes_its_listener_or_the_gateway(site):
     routes = [route("typo", "web", WEB)]
     site.serve(routes)
     expect(200, f"{site.https}/typo")
     site.serve(routes, {"allowed-clients.https": "127.0.0/8"})
     expect(403, f"{site.https}/typo")
     assert curl(f"{site.http}/typo").status == 200
-    site.serve(routes, {"alowed-clients": "127.0.0.0/8"})
+    site.serve(routes, {"allowed-clients": "127.0.0/8"})
     expect(403, f"{site.http}/typo")
     site.wait_for_finding("the Gateway refuses all clients")
+
+
+def test_an_unknown_setting_keeps_the_last_valid_ones(site):
+    site.serve([route("known", "web", WEB)], {"allowed-clients": "127.0.0.1"})
+    expect(200, f"{site.http}/known")
+    site.serve([route("unknown", "web", WEB)], {"alowed-clients": "127.0.0.1"})
+    expect(200, f"{site.http}/unknown")
+    assert curl(f"{site.http}/unknown", "--interface", "127.0.0.2").status == 403
+    site.wait_for_finding("the last valid value stays in use")
 
 
 def test_check_and_explain_name_routes_that_serve_nobody(site):

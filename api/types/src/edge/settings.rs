@@ -152,9 +152,9 @@ impl EdgeSettings {
         Ok(())
     }
 
-    /// Checks that each burst of the Gateway itself has a rate.
+    /// Checks that the Gateway's own burst per address has a rate.
     pub fn check_rates(&self) -> Result<(), SettingError> {
-        ClientRules { rate_per_address: self.rate_per_address(), ..self.clients.clone() }.check()
+        ClientRules { rate_per_address: self.rate_per_address(), ..ClientRules::default() }.check()
     }
 
     /// Checks the settings by which the edge finds a client's address.
@@ -244,6 +244,23 @@ impl ClientRules {
             }
         }
         Ok(())
+    }
+
+    /// Takes from `other` each rule that is not set.
+    pub fn fill_from(&mut self, other: &Self) {
+        fn fill<T: Default + PartialEq + Clone>(own: &mut T, other: &T) {
+            if is_default(own) {
+                own.clone_from(other);
+            }
+        }
+        let Self { allowed, denied, max_body_bytes, rate, rate_per_address, jwt, is_closed } = self;
+        fill(allowed, &other.allowed);
+        fill(denied, &other.denied);
+        fill(max_body_bytes, &other.max_body_bytes);
+        fill(rate, &other.rate);
+        fill(rate_per_address, &other.rate_per_address);
+        fill(jwt, &other.jwt);
+        fill(is_closed, &other.is_closed);
     }
 
     pub fn limits_rate(&self) -> bool {

@@ -1,6 +1,6 @@
 //! What applies to a Gateway as a whole: its settings, and the fields that Rialto cannot honour.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rialto_types::edge::{
     ANNOTATION_PREFIX, ClientRules, Condition, ConditionKind, EdgeSettings, Gateway, GatewaySpec,
@@ -10,9 +10,17 @@ use rialto_types::id::Namespace;
 
 use crate::edge::inputs::EdgeInputs;
 
-/// The settings that restrict nobody. Any other name may be a misspelt restriction.
-const UNRESTRICTIVE: [&str; 5] =
-    ["health-path", "http3", "proxy-protocol", "trusted-hops", "trusted-proxies"];
+/// The settings that keep their last valid values after a mistake (decision 0139).
+const KEPT: [&str; 8] = [
+    "health-path",
+    "http3",
+    "max-connections-per-address",
+    "proxy-protocol",
+    "request-burst-per-address",
+    "requests-per-second-per-address",
+    "trusted-hops",
+    "trusted-proxies",
+];
 
 /// The settings from the parameters, overridden by the annotations, and the Gateway's `Accepted`
 /// condition if it is rejected. Without settings, a running edge keeps its table.
@@ -25,7 +33,8 @@ pub(super) fn resolve(
         Ok(spec) => spec,
         Err(rejection) => return (None, Some(rejection)),
     };
-    let mut reader = SettingsReader::default();
+    let listeners = spec.listeners.iter().map(|it| it.name.as_str()).collect();
+    let mut reader = SettingsReader { listeners, ..SettingsReader::default() };
     if let Some(reference) = &spec.infrastructure.parameters_ref {
         match parameters(reference, &gateway.meta.name.namespace, inputs) {
             Ok((name, data)) => {
@@ -49,20 +58,26 @@ pub(super) fn resolve(
 
 /// Applies every valid setting, and closes what an invalid one may have restricted.
 #[derive(Default)]
-struct SettingsReader {
+struct SettingsReader<'a> {
+    listeners: BTreeSet<&'a str>,
     settings: EdgeSettings,
     /// Why the Gateway, or else a listener, is closed.
     closure: Option<String>,
-    /// The first mistake in [`UNRESTRICTIVE`].
+    /// The first mistake that closes nothing.
     mistake: Option<String>,
+    /// Such a name may be a misspelt restriction.
+    has_unknown_name: bool,
 }
 
-impl SettingsReader {
+impl SettingsReader<'_> {
     fn set(&mut self, (key, value): (&str, &str), source: &str) {
         let Err(error) = self.settings.set(key, value) else { return };
         let (name, listener) = key.split_once('.').map_or((key, None), |(a, b)| (a, Some(b)));
         let problem = format!("{source}: {error}");
-        if UNRESTRICTIVE.contains(&name) {
+        let is_unknown = error == SettingError::Unknown
+            && listener.is_none_or(|it| !self.listeners.contains(it));
+        self.has_unknown_name |= is_unknown;
+        if is_unknown || KEPT.contains(&key) || name == "proxy-protocol" {
             self.mistake.get_or_insert(problem);
         } else {
             self.close(listener, &problem);
@@ -80,7 +95,7 @@ impl SettingsReader {
 
     fn check(&mut self, spec: &GatewaySpec) {
         // A misspelt or renamed listener must not lose its rules.
-        let is_unknown = |name: &String| spec.listeners.iter().all(|it| it.name != *name);
+        let is_unknown = |name: &String| !self.listeners.contains(name.as_str());
         let unknown: Vec<_> =
             self.settings.listeners.extract_if(.., |name, _| is_unknown(name)).collect();
         for (name, own) in unknown {
@@ -96,11 +111,14 @@ impl SettingsReader {
                 self.close(Some(&name), &error.to_string());
             }
         }
-        if let Err(error) = self.settings.check_rates() {
+        if let Err(error) = self.settings.clients.check() {
             self.close(None, &error.to_string());
         }
-        if let Err(error) =
-            self.settings.check_proxies().and_then(|()| check_ports(&self.settings, spec))
+        if let Err(error) = self
+            .settings
+            .check_rates()
+            .and(self.settings.check_proxies())
+            .and_then(|()| check_ports(&self.settings, spec))
         {
             self.mistake.get_or_insert(error.to_string());
         }
@@ -113,7 +131,12 @@ impl SettingsReader {
         let rejection = |message| reject(Reason::InvalidParameters, message);
         match (self.mistake.clone(), served) {
             (None, _) => {}
-            (Some(_), Some(served)) => restore_unrestrictive(served, &mut self.settings),
+            (Some(_), Some(served)) => {
+                restore_kept(served, &mut self.settings);
+                if self.has_unknown_name {
+                    self.restore_restrictions(served);
+                }
+            }
             // The addresses of the other listeners' clients may be unknown.
             (Some(mistake), None) if self.closure.is_some() => self.close(None, &mistake),
             (Some(mistake), None) => return (None, Some(rejection(mistake))),
@@ -121,12 +144,28 @@ impl SettingsReader {
         let kept = self.mistake.map(|it| format!("{it}; the last valid value stays in use"));
         (Some(self.settings), self.closure.or(kept).map(rejection))
     }
+
+    /// Keeps each restriction that the Gateway no longer states.
+    fn restore_restrictions(&mut self, served: &EdgeSettings) {
+        self.settings.requires_tls13 |= served.requires_tls13;
+        self.settings.clients.fill_from(&served.clients);
+        for (name, was) in
+            served.listeners.iter().filter(|it| self.listeners.contains(it.0.as_str()))
+        {
+            let own = self.settings.listeners.entry(name.clone()).or_default();
+            own.requires_tls13 = own.requires_tls13.or(was.requires_tls13);
+            own.clients.fill_from(&was.clients);
+        }
+    }
 }
 
-fn restore_unrestrictive(served: &EdgeSettings, settings: &mut EdgeSettings) {
+fn restore_kept(served: &EdgeSettings, settings: &mut EdgeSettings) {
     settings.health_path.clone_from(&served.health_path);
     settings.trusted_proxies.clone_from(&served.trusted_proxies);
     settings.http3 = served.http3;
+    settings.max_connections_per_address = served.max_connections_per_address;
+    settings.requests_per_second_per_address = served.requests_per_second_per_address;
+    settings.request_burst_per_address = served.request_burst_per_address;
     settings.trusted_hops = served.trusted_hops;
     settings.proxy_protocol = served.proxy_protocol;
     settings.listeners.values_mut().for_each(|it| it.proxy_protocol = None);
