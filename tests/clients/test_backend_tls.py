@@ -60,7 +60,7 @@ def test_calls_arrive_whole_and_with_the_gateways_certificate(site, tmp_path, pr
 @pytest.mark.parametrize(
     ("name", "change", "finding"),
     [
-        ("issuer", {"ca": "other-ca"}, "no CA of the policy has signed its certificate"),
+        ("issuer", {"ca": "other-ca"}, "no unexpired CA of the policy has signed its certificate"),
         ("name", {"hostname": "other.test"}, "its certificate has none of the policy's names"),
         ("bundle", {"ca": "missing"}, "BackendTLSPolicy tests/bundle"),
     ],

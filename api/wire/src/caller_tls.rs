@@ -112,13 +112,16 @@ pub fn explain(error: &io::Error) -> (&'static str, String) {
     let (reason, text) = match error.get_ref().and_then(|cause| cause.downcast_ref()) {
         Some(NoCertificatesPresented) => ("no_caller_certificate", "it presents no certificate"),
         Some(InvalidCertificate(UnknownIssuer | BadSignature)) => {
-            ("caller_issuer", "no CA in `callerTls.caFile` has signed its certificate")
+            ("caller_issuer", "no unexpired CA in `callerTls.caFile` has signed its certificate")
         }
         Some(InvalidCertificate(Expired | ExpiredContext { .. })) => {
             ("caller_validity", "its certificate has expired")
         }
         Some(InvalidCertificate(NotValidYetContext { .. })) => {
             ("caller_validity", "its certificate is not valid yet")
+        }
+        Some(InvalidCertificate(other)) if other.to_string().contains("NameConstraint") => {
+            ("caller_issuer", "a CA's name constraints exclude it; those on URIs exclude everybody")
         }
         Some(_) | None => return ("tls_handshake", format!("its handshake fails: {error}")),
     };

@@ -153,7 +153,7 @@ pub fn explain(error: &io::Error) -> String {
     use rustls::Error::{AlertReceived, InvalidCertificate, InvalidMessage};
     match error.get_ref().and_then(|cause| cause.downcast_ref()) {
         Some(InvalidCertificate(UnknownIssuer | BadSignature)) => {
-            "no CA of the policy has signed its certificate".into()
+            "no unexpired CA of the policy has signed its certificate".into()
         }
         Some(InvalidCertificate(NotValidForName)) => {
             "its certificate has none of the policy's names".into()

@@ -45,6 +45,8 @@ pub const EDGE_TLS_UNSENT_BYTES_MAX: usize = 32 * 1024;
 pub(crate) const EDGE_TLS_UNREAD_BYTES_MAX: usize = 20 * 1024;
 /// Charged to the memory budget during a TLS handshake, for its messages and key exchange.
 pub(crate) const EDGE_TLS_HANDSHAKE_BYTES: usize = 16 * 1024;
+/// How long a refused client has to read its alert: more than a round trip on most paths.
+pub(crate) const TLS_ALERT_LINGER_MAX: Duration = Duration::from_millis(500);
 /// Chunks that are encrypted at once: two records of chunks that each came in one QUIC packet.
 pub(crate) const EDGE_TLS_SLICES_MAX: usize = 32;
 

@@ -14,7 +14,7 @@ use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, Server
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto::WebPkiSupportedAlgorithms;
 use rustls::pki_types::pem::PemObject as _;
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::pki_types::{CertificateDer, ServerName, TrustAnchor, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use rustls::{
@@ -54,6 +54,26 @@ fn roots(certificates: &[CertificateDer<'static>]) -> RootCertStore {
     roots
 }
 
+/// CAs, each with its expiry. webpki ignores the dates of a trust anchor; OpenSSL does not.
+#[derive(Debug)]
+struct Anchors(Vec<(TrustAnchor<'static>, i64)>);
+
+impl Anchors {
+    fn new(certificates: &[CertificateDer<'static>]) -> Self {
+        let dated = certificates.iter().filter_map(|it| {
+            let expiry =
+                x509::decode(it, drop).map_or(i64::MAX, |it| it.validity().not_after.timestamp());
+            Some((roots(std::slice::from_ref(it)).roots.pop()?, expiry))
+        });
+        Self(dated.collect())
+    }
+
+    fn valid_at(&self, time: UnixTime) -> RootCertStore {
+        let valid = self.0.iter().filter(|(_, expiry)| time.as_secs().cast_signed() <= *expiry);
+        valid.map(|(anchor, _)| anchor.clone()).collect()
+    }
+}
+
 /// `openssl req -x509` marks its certificate as a CA, which webpki refuses for a peer.
 fn is_pinned(leaf: &CertificateDer<'_>, trusted: &[CertificateDer<'static>]) -> bool {
     trusted.iter().any(|it| it == leaf)
@@ -86,13 +106,13 @@ macro_rules! verify_signatures {
 #[derive(Debug)]
 pub(crate) struct EndpointVerifier {
     trusted: Vec<CertificateDer<'static>>,
-    roots: RootCertStore,
+    anchors: Anchors,
     names: Vec<SubjectName>,
 }
 
 impl EndpointVerifier {
     pub(crate) fn new(trusted: Vec<CertificateDer<'static>>, names: Vec<SubjectName>) -> Self {
-        Self { roots: roots(&trusted), trusted, names }
+        Self { anchors: Anchors::new(&trusted), trusted, names }
     }
 }
 
@@ -110,7 +130,7 @@ impl ServerCertVerifier for EndpointVerifier {
         if !is_pinned(leaf, &self.trusted) {
             verify_server_cert_signed_by_trust_anchor(
                 &parsed,
-                &self.roots,
+                &self.anchors.valid_at(now),
                 intermediates,
                 now,
                 algorithms().all,
@@ -135,7 +155,8 @@ impl ServerCertVerifier for EndpointVerifier {
 /// Verifies the clients of one listener.
 #[derive(Debug)]
 pub struct ClientVerifier {
-    strict: Arc<dyn ClientCertVerifier>,
+    anchors: Anchors,
+    subjects: Vec<DistinguishedName>,
     trusted: Vec<CertificateDer<'static>>,
     is_optional: bool,
 }
@@ -144,10 +165,29 @@ impl ClientVerifier {
     /// `None` if the bundle has no certificate.
     pub fn new(validation: &ClientValidation) -> Option<Self> {
         let trusted = certificates(&validation.bundle);
-        let roots = Arc::new(roots(&trusted));
+        let subjects = Some(roots(&trusted).subjects()).filter(|it| !it.is_empty())?;
+        Some(Self {
+            anchors: Anchors::new(&trusted),
+            subjects,
+            trusted,
+            is_optional: validation.is_optional,
+        })
+    }
+
+    fn verify(
+        &self,
+        leaf: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        now: UnixTime,
+    ) -> Result<ClientCertVerified, Error> {
+        if is_pinned(leaf, &self.trusted) {
+            return Ok(ClientCertVerified::assertion());
+        }
+        let roots = Arc::new(self.anchors.valid_at(now));
         let builder =
             WebPkiClientVerifier::builder_with_provider(roots, crypto::provider().clone());
-        Some(Self { strict: builder.build().ok()?, trusted, is_optional: validation.is_optional })
+        let verifier = builder.build().map_err(|_| CertificateError::UnknownIssuer)?;
+        verifier.verify_client_cert(leaf, intermediates, now)
     }
 
     /// The value of Envoy's `x-forwarded-client-cert`, if the chain is valid now.
@@ -156,9 +196,7 @@ impl ClientVerifier {
         const ATTRIBUTE: &AsciiSet = &QUOTED.add(b'%').add(b'+');
         const BARE: &AsciiSet = &QUOTED.add(b' ');
         let (leaf, intermediates) = chain.split_first()?;
-        if !is_pinned(leaf, &self.trusted) {
-            self.strict.verify_client_cert(leaf, intermediates, UnixTime::now()).ok()?;
-        }
+        self.verify(leaf, intermediates, UnixTime::now()).ok()?;
         let decoded = x509::decode(leaf, drop).ok()?;
         let mut parts = Vec::from_iter(decoded.subject().iter_attributes().map(|it| {
             let key = oid2abbrev(it.attr_type(), oid_registry())
@@ -186,7 +224,7 @@ impl ClientCertVerifier for ClientVerifier {
     }
 
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        self.strict.root_hint_subjects()
+        &self.subjects
     }
 
     fn verify_client_cert(
@@ -195,10 +233,10 @@ impl ClientCertVerifier for ClientVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        if self.is_optional || is_pinned(leaf, &self.trusted) {
+        if self.is_optional {
             return Ok(ClientCertVerified::assertion());
         }
-        self.strict.verify_client_cert(leaf, intermediates, now)
+        self.verify(leaf, intermediates, now)
     }
 
     verify_signatures!(verify_tls12_signature, verify_tls13_signature);

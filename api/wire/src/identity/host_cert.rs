@@ -49,6 +49,9 @@ impl CertificateFiles {
             |source| Error::File { path, source }
         };
         let chain = read_certificates(certificate_file).map_err(of(certificate_file))?;
+        if chain.is_empty() {
+            return Err(of(certificate_file)(pem::Error::NoItemsFound));
+        }
         let key = read_pem(key_file).and_then(|pem| PrivateKeyDer::from_pem_slice(&pem));
         let key = key.map_err(of(key_file))?;
         certified_key(chain, key).map_err(|source| Error::Pair {

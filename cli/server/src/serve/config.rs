@@ -23,6 +23,10 @@ pub(super) trait ComponentConfig: DeserializeOwned {
     fn agent(&self) -> Option<&rialto_agent::Config> {
         None
     }
+
+    fn gateway(&self) -> Option<&rialto_gateway::Config> {
+        None
+    }
 }
 
 impl ComponentConfig for rialto_bridge::Config {
@@ -38,6 +42,10 @@ impl ComponentConfig for rialto_gateway::Config {
 
     fn check(&self) -> anyhow::Result<()> {
         Ok(self.check()?)
+    }
+
+    fn gateway(&self) -> Option<&rialto_gateway::Config> {
+        Some(self)
     }
 }
 
@@ -87,6 +95,10 @@ impl ComponentConfig for NodeConfig {
 
     fn agent(&self) -> Option<&rialto_agent::Config> {
         Some(&self.agent)
+    }
+
+    fn gateway(&self) -> Option<&rialto_gateway::Config> {
+        Some(&self.gateway)
     }
 }
 
@@ -143,6 +155,9 @@ pub(super) fn check_files(path: &Path, config: &impl ComponentConfig) -> anyhow:
     for (field, file) in config.agent().iter().flat_map(|agent| agent.discovery.files()) {
         std::fs::File::open(file)
             .with_context(|| format!("`{field}`: `{}` cannot be read", file.display()))?;
+    }
+    if let Some(problem) = config.gateway().and_then(|it| it.caller_tls.as_ref()?.load(None).1) {
+        bail!("`callerTls` cannot be used: {problem}");
     }
     if let Some(agent) = config.agent() {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;

@@ -49,7 +49,12 @@ impl SocketTls {
         budget: &MemoryBudget,
     ) -> io::Result<Self> {
         let server = rustls::ServerConnection::new(config).map_err(io::Error::other)?;
-        Self::establish(server.into(), socket, budget).await
+        let accepted = Self::establish(server.into(), socket, budget).await;
+        if accepted.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::InvalidData) {
+            // The handshake's own error is the one to report.
+            let _ = tokio::time::timeout(limits::TLS_ALERT_LINGER_MAX, linger(socket)).await;
+        }
+        accepted
     }
 
     pub async fn connect(
@@ -227,6 +232,14 @@ impl SocketTls {
             tls.process_new_packets().map_err(invalid_data)?;
         }
     }
+}
+
+/// A TLS 1.3 client sends its request before it learns that its certificate is refused. Closing
+/// with those bytes unread would send a reset, which hides the alert.
+async fn linger(socket: &TcpStream) -> io::Result<()> {
+    socket2::SockRef::from(socket).shutdown(std::net::Shutdown::Write)?;
+    while socket.async_io(Interest::READABLE, || socket.try_read(&mut [0; 4096])).await? > 0 {}
+    Ok(())
 }
 
 impl fmt::Debug for SocketTls {
