@@ -392,6 +392,11 @@ impl FlowInfo {
         self.emit_telemetry(Some(http), shared);
     }
 
+    /// Counts a request of the gateway itself. The access log has only its client's.
+    pub(crate) fn end_side_request(self, http: &HttpRecord<'_>, shared: &WorkerState) {
+        self.count_traffic(self.outcome(Some(http)), Some(http), &shared.telemetry.traffic);
+    }
+
     fn emit_telemetry(mut self, http: Option<HttpRecord<'_>>, shared: &WorkerState) {
         let trace = self.trace.take().map(|trace| trace.into_inner());
         let outcome = self.outcome(http.as_ref());

@@ -25,7 +25,6 @@ use super::{ClientInfo, Request, RequestAbort, RequestIo, Step};
 use crate::call::PendingDecision;
 use crate::http::transport::{ChunkSink, ChunkSource};
 use crate::http::{HttpContext, LocalResponse, policy, propagation};
-use crate::limits;
 use crate::observe::FlowInfo;
 use crate::shared::Tables;
 
@@ -169,14 +168,13 @@ async fn ask(
         downstream,
         (&head, vec![body]),
     );
-    let problem = match timeout(limits::AUTHORIZER_TIME_MAX, sent).await {
-        Ok((Ok(_), response)) => match authorizer::decision(options, &head, response) {
+    let problem = match sent.await {
+        (Ok(_), response) => match authorizer::decision(options, &head, response) {
             Ok(decision) => return Ok(decision),
             Err(error) => error.to_string(),
         },
-        Ok((Err(RequestAbort::Local(error)), _)) => error.text,
-        Ok((Err(_), _)) => ReplyError::Incomplete.to_string(),
-        Err(_) => format!("no response within {:?}", limits::AUTHORIZER_TIME_MAX),
+        (Err(RequestAbort::Local(error)), _) => error.text,
+        (Err(_), _) => ReplyError::Incomplete.to_string(),
     };
     let text = format!("requests are denied because the authorizer {service} fails: {problem}");
     if let Some(Ok(namespace)) = identity.and_then(namespace_of).map(str::parse) {

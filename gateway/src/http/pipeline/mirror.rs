@@ -7,7 +7,6 @@ use rialto_gateway_http::head::RequestHead;
 use rialto_routing::authorize::Operation;
 use rialto_routing::choose;
 use rialto_types::snapshot::MirrorEntry;
-use tokio::time::timeout;
 
 use super::side_request::{self, SidePurpose};
 use super::{ClientInfo, Ended, Request, Stage};
@@ -61,8 +60,7 @@ fn send(mirror: &MirrorEntry, head: &RequestHead, request: &Request<'_>, ended: 
         };
         let sent =
             side_request::send((http, &tables), SidePurpose::Mirror, downstream, (&head, body));
-        let sent = timeout(limits::MIRROR_TIME_MAX, sent).await;
-        count_mirrored(http, if matches!(sent, Ok((Ok(_), _))) { "answered" } else { "failed" });
+        count_mirrored(http, if sent.await.0.is_ok() { "answered" } else { "failed" });
     });
 }
 

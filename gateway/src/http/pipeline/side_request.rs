@@ -8,16 +8,19 @@ use std::rc::Rc;
 use bytes::Bytes;
 use rialto_gateway_http::chunks::Chunks;
 use rialto_gateway_http::head::RequestHead;
+use rialto_types::error::Code;
+use tokio::time::timeout;
 
 use super::route::headers_for_routes;
-use super::{ClientInfo, Outcome, Request, RequestIo};
-use crate::http::HttpContext;
+use super::{ClientInfo, Outcome, Request, RequestAbort, RequestIo};
+use crate::access_log::HttpRecord;
 use crate::http::alarm::LazyAlarm;
 use crate::http::exchange::ProxyRequest;
 use crate::http::transport::{ChunkSink, ChunkSource};
+use crate::http::{HttpContext, LocalResponse};
 use crate::limits;
 use crate::observe::FlowInfo;
-use crate::shared::Tables;
+use crate::shared::{Tables, WorkerState};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum SidePurpose {
@@ -46,7 +49,31 @@ pub(super) async fn send(
     let alarm = &mut LazyAlarm::new(timer);
     let mut response = ResponseBuffer((purpose == SidePurpose::Authorization).then(Vec::new));
     let io = &mut RequestIo { request, client: &mut response, alarm, pool: &mut None };
-    (side.send(&mut flow, io).await, response.0.unwrap_or_default().into())
+    let time_max = match purpose {
+        SidePurpose::Mirror => limits::MIRROR_TIME_MAX,
+        SidePurpose::Authorization => limits::AUTHORIZER_TIME_MAX,
+    };
+    let outcome = timeout(time_max, side.send(&mut flow, io)).await.unwrap_or_else(|_| {
+        let text = format!("no response within {time_max:?}");
+        Err(RequestAbort::Local(LocalResponse::new(Code::UpstreamTimeout, "timed_out", text)))
+    });
+    if purpose == SidePurpose::Authorization {
+        count(&http.shared, flow, &outcome);
+    }
+    (outcome, response.0.unwrap_or_default().into())
+}
+
+/// Other calls depend on an authorizer's, so `top`, `plan` and `suggest` must know of them.
+fn count(shared: &WorkerState, mut flow: FlowInfo, outcome: &Outcome) {
+    let mut record = HttpRecord::default();
+    match outcome {
+        Ok(response) => {
+            (record.status, record.grpc_status) = (Some(response.status), response.grpc_status)
+        }
+        Err(RequestAbort::Local(error)) => flow.record_failure(error.code, error.reason),
+        Err(_) => flow.mark_interrupted(false),
+    }
+    flow.end_side_request(&record, shared);
 }
 
 struct BufferedBody(std::vec::IntoIter<Bytes>);
