@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use rialto_gateway_io::socket::tls::SocketTls;
+use rialto_routing::answer::requested_service;
 use rialto_routing::authorize::certificate;
 use rialto_types::finding::{Finding, FindingLevel};
 use rialto_wire::caller_tls::{self, CallerCredentials, CallerTlsConfig};
@@ -17,7 +18,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::ingress::Downstream;
 use crate::metrics::Side;
-use crate::shared::WorkerState;
+use crate::shared::{Tables, WorkerState};
 use crate::{limits, tcp};
 
 /// Shared by all workers.
@@ -101,6 +102,7 @@ impl CallerTls {
         client: &mut Downstream,
     ) -> Result<SocketTls, Refusal> {
         let name = tcp::peek_server_name(&client.stream).await.ok_or(None)?.unwrap_or_default();
+        import(shared, &name).await;
         let tables = shared.tables.current();
         let destination = certificate::destination(&tables.snapshot, &name);
         let protocol = destination.map(|(_, port)| port.app_protocol).unwrap_or_default();
@@ -124,5 +126,17 @@ impl CallerTls {
         })?;
         (client.service, client.port) = (service.clone(), port.port.get());
         Ok(tls)
+    }
+}
+
+/// In a cluster that imports on request, a server name requests its service as a DNS lookup does.
+async fn import(shared: &WorkerState, name: &str) {
+    let Some(service) = shared.tables.with(|it| requested_service(&it.snapshot, name)) else {
+        return;
+    };
+    let is_imported = |tables: &Tables| tables.snapshot.services.contains_key(&service);
+    if !shared.tables.with(is_imported) && shared.demand.request(service.clone()) {
+        // After a timeout, the name selects nothing.
+        let _ = timeout(limits::IMPORT_WAIT_MAX, shared.tables.wait_until(is_imported)).await;
     }
 }

@@ -109,13 +109,38 @@ def test_each_refusal_has_its_own_reason(site):
     for call, finding in [
         (proven(site, "open", "shop")[:3], "it presents no certificate"),
         (proven(site, "open", "expired"), "its certificate has expired"),
-        (proven(site, "open", "stranger"), "no CA in `callerTls.caFile` has signed"),
+        (proven(site, "open", "stranger"), "no unexpired CA in `callerTls.caFile` has signed"),
         (proven(site, "open", "abroad"), "is not in `callerTls.trustDomain`"),
         (proven(site, "open", "edge"), "list it in `callerTls.identities`"),
         (proven(site, "nothing", "shop"), "selects no imported service"),
     ]:
         assert curl(*call).status == 0
         site.wait_for_finding(finding)
+
+
+def test_an_expired_ca_vouches_for_nobody(site):
+    expired = output_of("openssl x509 -days -1 -in {} -key {}".format(*site.files("ca")).split())
+    valid = site.bundle_file.read_text()
+    try:
+        site.bundle_file.write_text(expired)
+        expect(0, *proven(site, "open", "shop"))
+        site.bundle_file.write_text("")
+        with pytest.raises(RuntimeError, match="`callerTls` cannot be used"):
+            config = str(site.directory / "away" / "node.yaml")
+            output_of([site.federation.binary, "node", "--check", "--config", config])
+    finally:
+        site.bundle_file.write_text(valid)
+    expect(200, *proven(site, "open", "shop"))
+
+
+def test_a_server_name_requests_its_import(site):
+    site.federation.apply([site.away.resource(imports={"mode": "Requested"})])
+    try:
+        site.home.add_service("unasked", WEB, ["http"], site.home.host)
+        site.home.publish()
+        expect(200, *proven(site, "unasked", "shop"))
+    finally:
+        site.federation.apply([site.away.resource()])
 
 
 def connect(site):

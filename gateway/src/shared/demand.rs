@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use rialto_gateway_tunnel::pool::PeerId;
 use rialto_routing::imports;
 use rialto_types::id::{ClusterName, ServiceName};
+use rialto_types::limits::IMPORT_REQUEST_SERVICES_MAX;
 use rialto_types::resource::cluster::GatewayAddress;
 use rialto_types::snapshot::Snapshot;
 use rustc_hash::FxHashMap;
@@ -16,6 +17,8 @@ use rustc_hash::FxHashMap;
 #[derive(Default)]
 pub(crate) struct DemandTracker {
     services: RefCell<FxHashMap<ServiceName, ServiceUse>>,
+    /// Services that callers ask for, and that are not imported yet.
+    requested: RefCell<BTreeSet<ServiceName>>,
     /// The clusters that need tunnels; `None` for all.
     clusters: RefCell<Option<BTreeSet<ClusterName>>>,
 }
@@ -52,6 +55,14 @@ impl DemandTracker {
         (call, has_grown)
     }
 
+    /// Returns `false` if too many are requested already.
+    pub(crate) fn request(&self, service: ServiceName) -> bool {
+        let mut requested = self.requested.borrow_mut();
+        let has_room = requested.len() < IMPORT_REQUEST_SERVICES_MAX;
+        requested.extend(has_room.then_some(service));
+        has_room
+    }
+
     /// Forgets the services that are idle, and returns whether there were any.
     pub(crate) fn sweep(&self, idle_timeout: Duration, now: Instant) -> bool {
         let mut services = self.services.borrow_mut();
@@ -71,7 +82,7 @@ impl DemandTracker {
         let used = services.iter_mut().filter_map(|(service, it)| {
             std::mem::take(&mut it.is_unreported).then(|| service.clone())
         });
-        used.collect()
+        used.chain(self.requested.take()).collect()
     }
 
     /// Derives the needed clusters anew. A gateway that others reach only on its own connections

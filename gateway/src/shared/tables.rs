@@ -126,8 +126,13 @@ impl TableStore {
     }
 
     /// Borrows the tables for one closure, without cloning the `Rc`.
+    #[inline]
     pub(crate) fn with<T>(&self, read: impl FnOnce(&Tables) -> T) -> T {
         read(&self.current.borrow())
+    }
+
+    pub(crate) async fn wait_until(&self, holds: impl Fn(&Tables) -> bool) {
+        wait_until(&self.changed, || self.with(&holds)).await;
     }
 
     pub(super) fn replace(&self, tables: Tables) -> Rc<Tables> {
