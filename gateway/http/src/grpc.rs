@@ -24,7 +24,7 @@ pub fn status_from_http(http: u16) -> u16 {
         403 => PERMISSION_DENIED,
         404 | 501 | 505 => UNIMPLEMENTED,
         408 | 504 => DEADLINE_EXCEEDED,
-        429 | 431 => RESOURCE_EXHAUSTED,
+        413 | 429 | 431 => RESOURCE_EXHAUSTED,
         500.. => UNAVAILABLE,
         _ => UNKNOWN,
     }

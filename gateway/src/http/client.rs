@@ -6,6 +6,7 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use rialto_gateway_http::chunks::Chunks;
+use rialto_gateway_http::error::CodecError;
 use rialto_gateway_http::grpc;
 use rialto_gateway_http::head::RequestHead;
 use rialto_gateway_http::hop::ClientConnection;
@@ -52,6 +53,8 @@ pub(super) struct ClientHandler<'a, R, W> {
     /// The stream pool that the last request to a peer gateway used.
     pub(super) pool: Option<Rc<StreamPool>>,
     pub(super) limits: RequestLimits,
+    /// Whether the last request exceeded its body limit, perhaps after its response had begun.
+    pub(super) was_too_large: bool,
 }
 
 impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
@@ -65,7 +68,18 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
         let tables = http.shared.tables.current();
         let caller = tables.caller(downstream.address);
         let limits = http.limits.get();
-        Self { http, tables, caller, downstream, first, source, sink, pool: None, limits }
+        Self {
+            http,
+            tables,
+            caller,
+            downstream,
+            first,
+            source,
+            sink,
+            pool: None,
+            limits,
+            was_too_large: false,
+        }
     }
 
     /// Rejects a request with unparseable headers. The connection must close, because the start of
@@ -99,6 +113,7 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
         flow.bytes.from_client = body.body_bytes();
         // An unread body would be parsed as the next request.
         let is_consumed = body.is_consumed();
+        self.was_too_large = body.is_too_large();
         drop(body);
         let (close, status) =
             self.finish_request(result, head, (keep_alive, is_consumed), &mut flow).await;
@@ -148,6 +163,12 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
                 (Some(CloseMode::Reset), ResponseStatus::default())
             }
             Err(RequestAbort::Interrupted { status, truncation, timed_out }) => {
+                if self.was_too_large {
+                    flow.record_failure(
+                        CodecError::BodyTooLarge.code(),
+                        CodecError::BodyTooLarge.label(),
+                    );
+                }
                 flow.mark_interrupted(timed_out);
                 let close = match truncation {
                     Truncation::Detectable => CloseMode::Linger,

@@ -55,9 +55,11 @@ impl<'a, C: ChunkSource> ProxyRequest<'a, C> {
 
     /// Whether `source` is positioned at the next request.
     pub(crate) fn is_consumed(&self) -> bool {
-        self.body.is_complete()
-            && !self.is_upgraded
-            && self.body.content_bytes() <= self.body_bytes_max
+        self.body.is_complete() && !self.is_upgraded && !self.is_too_large()
+    }
+
+    pub(crate) fn is_too_large(&self) -> bool {
+        self.body.content_bytes() > self.body_bytes_max
     }
 
     /// The body, if it is complete and buffered.
@@ -127,7 +129,7 @@ impl<'a, C: ChunkSource> ProxyRequest<'a, C> {
         while let Some(mut chunk) = inbox.pop() {
             let mut decoded = Chunks::default();
             self.body.decode(&mut chunk, &mut decoded)?;
-            if self.body.content_bytes() > self.body_bytes_max {
+            if self.is_too_large() {
                 return Err(CodecError::BodyTooLarge);
             }
             while let Some(piece) = decoded.pop() {

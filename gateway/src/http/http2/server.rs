@@ -372,6 +372,7 @@ async fn serve_request(
         tracing::debug!(?ending, "a response was aborted");
         let is_over = timeout.is_some_and(|(began, time_max)| began.elapsed() >= time_max);
         let status = if is_over { grpc::DEADLINE_EXCEEDED } else { grpc::UNAVAILABLE };
+        let status = if client.was_too_large { grpc::RESOURCE_EXHAUSTED } else { status };
         client.sink.abort(head.is_grpc().then_some(status));
     } else if client.sink.has_refused && stream.is_receiving() {
         Box::pin(discard_upload(stream)).await;
