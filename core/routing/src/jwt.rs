@@ -164,9 +164,9 @@ pub fn check_claims(
         return Err(TokenError::Issuer);
     }
     let audiences = oidc::strings(claims.get("aud"));
-    let is_met = |wanted: Option<&str>| {
-        wanted.map_or(!claims.contains_key("aud"), |it| audiences.contains(it))
-    };
+    let has_none =
+        claims.get("aud").is_none_or(|it| it.is_null() || it.as_array().is_some_and(Vec::is_empty));
+    let is_met = |wanted: Option<&str>| wanted.map_or(has_none, |it| audiences.contains(it));
     if !provider.accepted_audiences().any(is_met) {
         return Err(TokenError::Audience);
     }

@@ -233,6 +233,9 @@ fn a_missing_audience_needs_its_setting_and_a_foreign_one_never_passes() {
         ("", false, false),
         (r#","aud":"b""#, true, false),
         (r#","aud":7"#, true, false),
+        (r#","aud":[]"#, true, true),
+        (r#","aud":null"#, true, true),
+        (r#","aud":[]"#, false, false),
     ] {
         let claims = serde_json::from_str(&format!(r#"{{"iss":"","exp":9{audience}}}"#));
         let provider = JwtProvider { allow_missing_audience, ..JwtProvider::default() };
