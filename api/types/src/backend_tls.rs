@@ -169,6 +169,7 @@ pub enum Trust {
 
 impl TlsTable {
     /// The policy for an HTTP request to a port, or else for a TCP connection.
+    #[inline]
     pub fn find(
         &self,
         service: &ServiceName,

@@ -118,10 +118,15 @@ impl<K, V> Map<K, V> {
 }
 
 impl<K: Ord, V> Map<K, V> {
+    #[inline]
     pub fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&V>
     where
         K: Borrow<Q>,
     {
+        // Each call looks into the maps of many features that are not in use.
+        if self.is_empty() {
+            return None;
+        }
         self.get_key_value(key).map(|(_, value)| value)
     }
 

@@ -64,6 +64,7 @@ pub struct CallerInfo {
 impl CallerInfo {
     /// A certificate's identity, if there is one, replaces that of the address.
     #[must_use]
+    #[inline]
     pub fn with_certificate(self, identity: Option<&SpiffeId>) -> Self {
         match identity {
             Some(_) => Self { identity: identity.cloned(), has_certificate: true, ..self },
@@ -112,6 +113,7 @@ pub struct Operation<'a> {
 
 impl<'a> Operation<'a> {
     /// The services whose policies apply: the backend, then the service dialled if it is another.
+    #[inline]
     pub fn services(&self) -> impl Iterator<Item = &'a ServiceName> + use<'a> {
         std::iter::once(self.backend).chain((self.service != self.backend).then_some(self.service))
     }
@@ -323,6 +325,7 @@ pub fn uses_tokens(snapshot: &Snapshot, service: &ServiceName) -> bool {
 }
 
 /// The service's enforced policies, if it has readable ones.
+#[inline]
 pub fn entry<'a>(snapshot: &'a Snapshot, service: &ServiceName) -> Option<&'a AccessEntry> {
     match snapshot.access.get(service)? {
         Access::Policies(entry) => Some(entry),

@@ -86,6 +86,7 @@ pub(super) fn with_identity(
 }
 
 /// The changes of authorizers to the response, and then the route's. `None` if none was asked.
+#[inline]
 pub(super) fn response_changes(
     flow: &FlowInfo,
     of_route: Option<&HeaderModifier>,

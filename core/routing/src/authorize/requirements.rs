@@ -46,6 +46,7 @@ pub(super) fn denial<'a>(
 }
 
 /// The authorizers that must approve a request.
+#[inline]
 pub fn authorizers<'a>(
     snapshot: &'a Snapshot,
     operation: &Operation<'a>,

@@ -119,7 +119,11 @@ impl RequestHead {
 
     #[inline]
     pub fn method(&self) -> &str {
-        self.text(self.method)
+        match self.headers.get(self.method) {
+            b"GET" => "GET",
+            b"POST" => "POST",
+            _ => self.text(self.method),
+        }
     }
 
     fn has_method(&self, method: &str) -> bool {
