@@ -17,6 +17,7 @@ use rialto_types::error::Problem;
 use rialto_types::finding::Finding;
 use rialto_types::id::ClusterName;
 use rialto_types::local::LocalTable;
+use rialto_types::local_rules::LocalRules;
 use rialto_types::map::Map;
 use rialto_types::object::Key;
 use rialto_types::resource::cluster::trust_domain;
@@ -164,6 +165,7 @@ impl RunningAgent {
             edges: edges.findings,
             components: component_findings.subscribe(),
             direct_access: edges.direct_access,
+            local_rules: edges.local_rules,
         };
         start_link(&mut tasks, config, &joined, &outputs, findings, &control);
         let inputs = (control.link.subscribe(), listeners.registration.take());
@@ -206,7 +208,6 @@ impl RunningAgent {
         let aggregator = Aggregator::new(cluster.clone(), *epoch);
         let main = EventLoop::new(config, aggregator, inputs, metrics, outputs);
         start_loop(&mut tasks, fleet, *in_cluster, main);
-
         let serving = listeners.serve(&feed, joined.identity, stop)?;
         Ok(Self { tasks, serving, streams: feed.streams, admin: control })
     }
@@ -244,6 +245,7 @@ impl RunningAgent {
 }
 
 struct EdgeChannels {
+    local_rules: watch::Receiver<LocalRules>,
     direct_access: watch::Receiver<DirectAccessResults>,
     tls: watch::Receiver<TlsUpdate>,
     tables: watch::Receiver<Option<EdgeTables>>,
@@ -287,7 +289,10 @@ fn start_edges(
     if let Some(kube) = joined.in_cluster {
         kube.start_network_policies(tasks, outputs.report.subscribe(), tables.clone(), results);
     }
-    EdgeChannels { direct_access, tls, tables, connected, findings }
+    let (summaries, local_rules) = watch::channel(LocalRules::default());
+    let summarizing = edge::summarize(tables.clone(), outputs.table.subscribe(), summaries);
+    spawn(tasks, "the summary of local rules", summarizing);
+    EdgeChannels { local_rules, direct_access, tls, tables, connected, findings }
 }
 
 fn start_external(

@@ -9,9 +9,12 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use rialto_routing::edge::{EdgeCompilation, PortsByService, SecretError};
+use futures::FutureExt as _;
+use rialto_routing::edge::{self, EdgeCompilation, PortsByService, SecretError};
 use rialto_types::edge::{CertificateFiles, EdgeSettings, EdgeTable, ObjectName};
 use rialto_types::id::GatewayName;
+use rialto_types::local::LocalTable;
+use rialto_types::local_rules::LocalRules;
 use rialto_types::report::ClusterReport;
 use tokio::sync::watch;
 
@@ -41,6 +44,26 @@ pub(crate) fn publish_tables(
         tables.insert(name, changed.map(|table| Arc::new(table.clone())).or(before));
     }
     send_if_changed(sender, Some(Arc::new(tables)));
+}
+
+/// Publishes a summary of the tables and the BackendTLSPolicies. Runs until dropped.
+pub(crate) async fn summarize(
+    mut tables: watch::Receiver<Option<EdgeTables>>,
+    mut local: watch::Receiver<Option<Arc<LocalTable>>>,
+    sender: watch::Sender<LocalRules>,
+) {
+    let tls_of =
+        |it: &Option<Arc<LocalTable>>| it.as_ref().map(|it| it.tls.clone()).unwrap_or_default();
+    loop {
+        let (edges, tls) =
+            (tables.borrow_and_update().clone().unwrap_or_default(), tls_of(&local.borrow()));
+        send_if_changed(&sender, edge::summarize(&tls, edges.values().flatten().map(Arc::as_ref)));
+        tokio::select! {
+            Ok(()) = tables.changed() => {}
+            true = local.wait_for(|it| tls_of(it) != tls).map(|it| it.is_ok()) => {}
+            else => std::future::pending().await,
+        }
+    }
 }
 
 /// The settings of the published tables.

@@ -18,6 +18,7 @@ use std::sync::Arc;
 use rialto_types::error::Problem;
 use rialto_types::finding::{DiagnosticsReport, Finding, FindingLevel};
 use rialto_types::format::Format;
+use rialto_types::local_rules::LocalRules;
 use rialto_types::map::Map;
 use rialto_types::object::Key;
 use rialto_types::report::HealthSummary;
@@ -78,6 +79,7 @@ pub struct FindingSources {
     /// About the machines of gateways and DNS proxies.
     pub components: watch::Receiver<ComponentFindings>,
     pub direct_access: watch::Receiver<DirectAccessResults>,
+    pub local_rules: watch::Receiver<LocalRules>,
 }
 
 impl FindingSources {
@@ -88,6 +90,7 @@ impl FindingSources {
             Ok(()) = self.edges.changed() => {}
             Ok(()) = self.components.changed() => {}
             Ok(()) = self.direct_access.changed() => {}
+            Ok(()) = self.local_rules.changed() => {}
             else => std::future::pending().await,
         }
     }
@@ -345,8 +348,15 @@ impl Link {
         }));
         let version = env!("CARGO_PKG_VERSION").to_owned();
         let direct_access = sources.findings.direct_access.borrow_and_update().clone();
-        let diagnostics =
-            DiagnosticsReport { version, at, pod: sources.pod.clone(), findings, direct_access };
+        let local_rules = sources.findings.local_rules.borrow_and_update().clone();
+        let diagnostics = DiagnosticsReport {
+            version,
+            at,
+            pod: sources.pod.clone(),
+            findings,
+            direct_access,
+            local_rules,
+        };
         let bytes = serde_json::to_vec(&diagnostics).expect("findings are JSON");
         send(sender, ToBridge::Examination(bytes.into())).await
     }

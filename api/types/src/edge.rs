@@ -5,7 +5,7 @@
 //!                                                                       +--> statuses
 //! ```
 //!
-//! None of it leaves the cluster or enters the replicated state.
+//! None of it enters the replicated state, and only a summary leaves the cluster.
 
 mod explain;
 mod external_auth;

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::id::{Namespace, ServiceName, Timestamp};
 use crate::limits;
+use crate::local_rules::LocalRules;
 use crate::resource::direct_access::DirectAccessResults;
 use crate::resource::service::ServiceOrigin;
 
@@ -89,6 +90,8 @@ pub struct DiagnosticsReport {
     /// By service whose export denies direct calls.
     #[serde(default, skip_serializing_if = "DirectAccessResults::is_empty")]
     pub direct_access: DirectAccessResults,
+    #[serde(default, skip_serializing_if = "LocalRules::is_empty")]
+    pub local_rules: LocalRules,
 }
 
 /// An agent's latest diagnostics.
@@ -109,6 +112,8 @@ pub struct AgentDiagnostics {
     /// By service whose export denies direct calls.
     #[serde(default, skip_serializing_if = "DirectAccessResults::is_empty")]
     pub direct_access: DirectAccessResults,
+    #[serde(default, skip_serializing_if = "LocalRules::is_empty")]
+    pub local_rules: LocalRules,
 }
 
 impl AgentDiagnostics {

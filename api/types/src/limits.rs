@@ -250,6 +250,8 @@ pub const LOCAL_TABLE_BYTES_MAX: usize = 32 * 1024 * 1024;
 
 /// Characters of each text of a finding: a few lines on a terminal.
 pub const FINDING_TEXT_CHARS_MAX: usize = 1_000;
+/// The summary of a cluster's own rules: about 200. Those of all clusters share one gRPC message.
+pub const LOCAL_RULES_BYTES_MAX: usize = 32 * 1024;
 
 /// Exceptions of one export, and labels or ports of one exception; they are sent with its import.
 pub const DIRECT_ACCESS_ITEMS_MAX: usize = 16;

@@ -15,6 +15,7 @@ pub mod check;
 pub(crate) mod connectivity;
 pub mod direct_access;
 mod limits;
+mod local_rules;
 pub mod origins;
 pub mod plan;
 pub mod suggest;

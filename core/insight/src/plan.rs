@@ -32,8 +32,8 @@ use rialto_types::api::plan::{Caveat, CaveatKind, Impact};
 use rialto_types::id::{ClusterName, ServiceName};
 
 use crate::access_review::gains;
-use crate::limits;
 use crate::visibility::Visibility;
+use crate::{limits, local_rules};
 use budget::{DecisionBudget, Exhausted};
 use caveats::Limitation;
 use observed::{ObservedHealth, ObservedTraffic};
@@ -106,6 +106,9 @@ impl Question<'_> {
         impact.gains = gains(state, self.after.state(), permissions);
         let max = limits::PLAN_ENTRIES_MAX;
         impact.caveats.extend(caveats::truncate(&mut impact.gains, max, "gains of access"));
+        let mut local = local_rules::caveats(observations.agents, self.visibility, &impact);
+        let cut = caveats::truncate(&mut local, limits::PLAN_NAMES_MAX, "rules of single clusters");
+        impact.caveats.extend(local.into_iter().chain(cut));
         impact
     }
 

@@ -18,6 +18,7 @@ mod inputs;
 mod limiter;
 mod proxy_protocol;
 mod router;
+mod summary;
 mod view;
 
 pub use backend_tls::TlsPolicies;
@@ -28,12 +29,13 @@ pub use compile::{
 };
 pub use explain::{ListenerFaults, explain};
 pub use inputs::{CaBundles, EdgeInputs, PortsByService, SecretError};
-pub use limiter::ClientLimiter;
+pub use limiter::{ClientDebts, ClientLimiter};
 pub use proxy_protocol::{ProxyHeader, ProxyHeaderError, parse_proxy_header};
 pub use router::{
     Destination, EdgeAction, EdgeConnection, EdgeRouter, RequestDecision, RouteLoss,
     http_error_code,
 };
+pub use summary::summarize;
 pub use view::{
     dead_backends, health_failure, is_vital_import, local_view, missing_imports, snapshot_view,
 };

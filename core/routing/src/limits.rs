@@ -169,3 +169,5 @@ pub(crate) const CLIENT_STALL_MIN: Duration = Duration::from_secs(1);
 
 /// Missing authorizers that one gateway reports. Many services usually share one.
 pub(crate) const AUTHORIZER_FINDINGS_MAX: usize = 8;
+/// Listeners that the summary of a route names: what fits on a line.
+pub(crate) const SUMMARY_LISTENERS_MAX: usize = 3;

@@ -85,6 +85,7 @@ impl East {
             report: constant(),
             summaries: constant(),
             findings: FindingSources {
+                local_rules: watch::channel(Default::default()).1,
                 registry: constant(),
                 cluster: constant(),
                 edges: constant(),

@@ -1,5 +1,6 @@
 //! One service: where it lives, where its traffic goes, who may call it and who does.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -12,6 +13,7 @@ use super::{Level, Ref};
 use crate::duration;
 use crate::error::Code;
 use crate::id::{ClusterName, ResourceName, Revision, ServiceName, SpiffeId, Timestamp};
+use crate::local_rules::LocalRules;
 use crate::resource::direct_access::DirectAccessByCluster;
 use crate::resource::owner::Owner;
 use crate::resource::policy::AccessAction;
@@ -61,6 +63,9 @@ pub struct ServicePage {
     /// `directAccess: Deny`.
     #[serde(default, skip_serializing_if = "DirectAccessByCluster::is_empty")]
     pub direct_access: DirectAccessByCluster,
+    /// Its BackendTLSPolicies and the edges' routes to it, as the connected agents report them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub local_rules: BTreeMap<ClusterName, LocalRules>,
     pub routes: Vec<RouteView>,
     /// Absent if `shift` cannot act on it: several rules without a match, or several routes.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -305,6 +305,14 @@ fn unknown_field(error: &Error) -> Option<String> {
 fn error_message(error: Error) -> String {
     match error {
         Error::Field { subject, field, reason } if field == "." => format!("{subject}: {reason}"),
+        Error::UnknownKind(kind)
+            if matches!(
+                &*kind,
+                "Gateway" | "ListenerSet" | "BackendTLSPolicy" | "ReferenceGrant"
+            ) =>
+        {
+            format!("a {kind} stays in its cluster; use kubectl, or the directory of its agent")
+        }
         Error::UnknownKind(text) => match super::target::parse_kind(&text) {
             Err(reason) => format!("kind `{text}`: {reason}"),
             Ok(_) => Error::UnknownKind(text).to_string(),

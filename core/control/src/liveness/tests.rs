@@ -309,6 +309,7 @@ fn agent_findings_are_reported_with_their_age_and_clock_skew() {
     let mut liveness = LivenessTracker::default();
     let start = start();
     let told = |at: u64, count: usize| DiagnosticsReport {
+        local_rules: Default::default(),
         direct_access: Default::default(),
         version: "0.0.0".into(),
         at: Timestamp::from_unix_ms(at),

@@ -226,15 +226,25 @@ impl LivenessTracker {
         now: Instant,
     ) {
         let Some(agent) = self.agent(cluster, stream) else { return };
-        let DiagnosticsReport { version, at, pod, findings, direct_access } = diagnostics;
+        let DiagnosticsReport { version, at, pod, findings, direct_access, local_rules } =
+            diagnostics;
         let direct_access = direct_access::recent(direct_access, at);
+        let local_rules = local_rules.truncated();
         let findings = findings.into_iter().take(limits::FINDINGS_MAX).map(Finding::truncated);
         let findings = findings.collect();
         let ahead = i128::from(at.unix_ms) - i128::from(clock.unix_ms);
         let clock_ahead_ms = i64::try_from(ahead).unwrap_or(i64::MAX);
         agent.diagnosis = Some((
             now,
-            AgentDiagnostics { version, clock_ahead_ms, age_ms: 0, pod, findings, direct_access },
+            AgentDiagnostics {
+                version,
+                clock_ahead_ms,
+                age_ms: 0,
+                pod,
+                findings,
+                direct_access,
+                local_rules,
+            },
         ));
     }
 

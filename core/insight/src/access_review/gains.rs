@@ -12,6 +12,7 @@ use rialto_types::api::access_review::AccessGain;
 use rialto_types::id::{ClusterName, Namespace, ServiceName};
 use rialto_types::object::{Kind, Permission};
 use rialto_types::rbac::{Location, Verb};
+use rialto_types::resource::policy::AccessAction;
 use rialto_types::snapshot::AccessEntry;
 
 use super::rules::ServiceRules;
@@ -68,6 +69,13 @@ fn unspecified(service: &ServiceName, reason: &str) -> AccessGain {
 /// Examples have a certificate and every approval, so comparing them would not show this.
 fn lifted_requirement(old: &ServiceRules<'_>, new: &ServiceRules<'_>) -> Option<&'static str> {
     let [was, is] = [old, new].map(|it| authorize::entry(&it.for_edges, it.service));
+    let admits_nobody = |it: &AccessEntry| {
+        it.guardrails.deny_by_default.is_some()
+            && it.policies.iter().all(|policy| policy.action == AccessAction::Deny)
+    };
+    if is.is_some_and(admits_nobody) {
+        return None;
+    }
     if was?.requires_certificate() && is.is_none_or(|it| !it.requires_certificate()) {
         return Some("callers no longer need a certificate");
     }

@@ -29,7 +29,7 @@ use super::faults::fault_lines;
 use super::level::{CallCounts, ClusterCell};
 use super::policies::effective_policies;
 use super::{FederationView, LevelHistory, changes};
-use crate::{direct_access, limits};
+use crate::{direct_access, limits, local_rules};
 
 impl FederationView {
     pub fn service_page(
@@ -74,6 +74,7 @@ impl FederationView {
             headless: status.headless.then(|| headless_view(state, service, &status.dns_name)),
             stateful: Some(status.stateful.clone()).filter(|it| !it.is_empty()),
             direct_access: direct_access::by_cluster(state, self.agents(), service),
+            local_rules: local_rules::of_service(self.agents(), service),
             routes: federation.routes(&snapshot, service, entry),
             shift: state.default_backends(service).map(|backends| {
                 shift_view(service, &backends, self.cluster_weights(state, service, &backends))

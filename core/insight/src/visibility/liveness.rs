@@ -7,6 +7,7 @@
 use rialto_control::liveness::{AgentReport, LivenessReport};
 use rialto_types::finding::{AgentDiagnostics, Finding};
 use rialto_types::id::Namespace;
+use rialto_types::local_rules::LocalRule;
 use rialto_types::resource::cluster::SubscriberStatus;
 
 use super::Visibility;
@@ -42,6 +43,12 @@ impl Visibility {
             let examined = agent.examined.as_ref().map(|examined| {
                 let findings = examined.findings.iter().filter_map(|it| self.finding(it)).collect();
                 let mut visible = AgentDiagnostics { findings, ..examined.clone() };
+                visible.local_rules.rules = examined
+                    .local_rules
+                    .rules
+                    .iter()
+                    .filter_map(|it| self.local_rule(it))
+                    .collect();
                 visible
                     .direct_access
                     .retain(|service, _| self.reads_services_in(&service.namespace));
@@ -56,6 +63,17 @@ impl Visibility {
             }
         };
         agents.iter().filter(|agent| self.sees_cluster(&agent.cluster)).map(restrict).collect()
+    }
+
+    /// A service's team learns that another team's route leads to it, and nothing else of that.
+    pub(crate) fn local_rule(&self, rule: &LocalRule) -> Option<LocalRule> {
+        let mut visible = rule.clone();
+        visible.services.retain(|service| self.reads_services_in(&service.namespace));
+        if !rule.namespace().is_some_and(|it| self.reads_services_in(&it)) {
+            visible.object = "A route that you may not read".into();
+            (visible.text, visible.authorizer) = ("brings outside clients".into(), None);
+        }
+        (!visible.services.is_empty()).then_some(visible)
     }
 
     fn finding(&self, finding: &Finding) -> Option<Finding> {

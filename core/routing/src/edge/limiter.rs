@@ -29,6 +29,9 @@ pub struct ClientLimiter {
 /// The hashed name of what has the limit, and the client if each has a bucket of its own.
 type BucketKey = (u64, Option<IpAddr>);
 
+/// Token buckets, each with the time until it is full again.
+pub type ClientDebts = Vec<(BucketKey, Duration)>;
+
 impl ClientLimiter {
     /// Counts a new connection or UDP flow. After `Ok`, call [`Self::close`] once when it ends.
     pub fn open(&mut self, settings: &EdgeSettings, address: IpAddr) -> Result<(), CallError> {
@@ -110,6 +113,17 @@ impl ClientLimiter {
         }
         *full_at = now + debt + interval * tokens;
         Ok(())
+    }
+
+    /// For the process that replaces this one.
+    pub fn debts(&self, now: Instant) -> ClientDebts {
+        let all = self.older.iter().chain(&self.recent);
+        all.filter_map(|(key, full_at)| Some((*key, full_at.checked_duration_since(now)?)))
+            .collect()
+    }
+
+    pub fn restore_debts(&mut self, debts: &ClientDebts, measured_at: Instant) {
+        self.older.extend(debts.iter().map(|(key, debt)| (*key, measured_at + *debt)));
     }
 
     /// The number of entries in memory.

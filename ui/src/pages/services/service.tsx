@@ -25,6 +25,7 @@ import { HealthReasons } from './reasons';
 import { RolloutSection, useRollout } from '../traffic/rollout';
 import { Addresses, DirectAccess, Endpoints, StatefulService } from './service-endpoints';
 import { RequestFlow } from './service-flow';
+import { LocalRules } from './service-local-rules';
 import { Access, TrafficPolicy } from './service-policies';
 import { Routes } from './service-routes';
 import { Prose } from '../../components/prose';
@@ -131,6 +132,7 @@ export function ServicePageView() {
               <Endpoints page={page} at={at} />
               <StatefulService page={page} />
               <DirectAccess page={page} />
+              <LocalRules page={page} />
               <Addresses page={page} />
               <Panel
                 title="Changes"

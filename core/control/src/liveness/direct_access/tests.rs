@@ -18,6 +18,7 @@ fn is_closed(state: ContactState, (sent_ms, age_ms): (u64, u64), exceptions: Val
         json!({"status": status("Closed"), "exceptions": exceptions, "at": Timestamp::default()});
     let results = from_value(json!({"shop/till": result})).expect("results");
     let diagnostics = AgentDiagnostics {
+        local_rules: Default::default(),
         version: String::new(),
         clock_ahead_ms: 0,
         age_ms,

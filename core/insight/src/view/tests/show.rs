@@ -150,6 +150,7 @@ impl ViewFixture {
         let mut agents = self.liveness.agents.iter_mut();
         let agent = agents.find(|agent| agent.cluster.as_str() == cluster).expect("an agent");
         let examined = agent.examined.get_or_insert_with(|| AgentDiagnostics {
+            local_rules: Default::default(),
             direct_access: Default::default(),
             version: "0.1.0".into(),
             clock_ahead_ms: 0,

@@ -110,7 +110,8 @@ fn a_demanded_token_ends_open_requests_without_it_and_refuses_connections() {
 #[test]
 fn an_invalid_setting_closes_what_it_may_have_restricted() {
     for (setting, value, expected) in [
-        ("alowed-clients", "192.0.2.1", ["403", "403"]),
+        ("allowed-clients", "192.0.2", ["403", "403"]),
+        ("alowed-clients.a", "192.0.2.1", ["403", "v1"]),
         ("allowed-clients.typo", "192.0.2.1", ["403", "403"]),
         ("allowed-clients.b", "192.0.2", ["v1", "403"]),
         ("request-burst.b", "1", ["v1", "403"]),
@@ -132,6 +133,57 @@ fn an_invalid_setting_closes_what_it_may_have_restricted() {
         );
         assert!(!router.table().settings.clients.admits([192, 0, 2, 1].into()));
     }
+}
+
+#[test]
+fn an_unknown_name_or_an_invalid_limit_per_address_keeps_the_last_settings() {
+    for (setting, value, is_restricted) in [
+        ("alowed-clients", "192.0.2.1", true),
+        ("allowed-clients-http", "192.0.2.1", true),
+        ("my.note", "", true),
+        ("max-connections-per-address", "many", false),
+        ("requests-per-second-per-address", "-1", false),
+        ("request-burst-per-address", "5", false),
+    ] {
+        let mut before = Cluster::http();
+        before.annotate("max-connections-per-address", "7");
+        if is_restricted {
+            before.annotate("allowed-clients", "192.0.2.1");
+            before.annotate("jwt.http", JWT);
+        }
+        let (served, mut cluster) = (before.table(), Cluster::http());
+        cluster.annotate(setting, value);
+        assert_eq!(cluster.compiled().table, None, "{setting}");
+        cluster.inputs.served_settings.insert(served.gateway, served.settings.clone());
+        assert_eq!(cluster.table().settings, served.settings, "{setting}");
+    }
+}
+
+#[test]
+fn a_reload_does_not_refill_a_rate_limit() {
+    let mut cluster = Cluster::http();
+    cluster.annotate("requests-per-second-per-address", "1");
+    let (settings, client, now) = (cluster.table().settings, [192, 0, 2, 1].into(), some_time());
+    let (mut old, mut new) = (ClientLimiter::default(), ClientLimiter::default());
+    assert_eq!(old.admit_request(&settings, client, now), Ok(()));
+    new.restore_debts(&old.debts(now), now);
+    assert!(new.admit_request(&settings, client, now).is_err());
+}
+
+#[test]
+fn the_summary_tells_apart_rules_that_demand_different_things() {
+    let mut cluster = with_private_path();
+    cluster.annotate("jwt.http", JWT);
+    let summary = crate::edge::summarize(&Default::default(), [&cluster.table()].into_iter());
+    let texts: Vec<_> =
+        summary.rules.iter().map(|it| format!("{} {:?}", it.text, it.services)).collect();
+    assert_eq!(
+        texts,
+        [
+            "at Gateway infra/edge (http) demands a token, asks an authorizer {infra/v2}",
+            "at Gateway infra/edge (http) demands a token {infra/v1}"
+        ]
+    );
 }
 
 #[test]
