@@ -21,6 +21,7 @@ use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
+use rialto_gateway_tunnel::quic::ResetSecret;
 use rialto_routing::choose::CallError;
 use rialto_routing::edge::{
     ClientLimiter, Destination, EdgeConnection, EdgeRouter, ListenerFaults, RequestDecision,
@@ -70,7 +71,8 @@ pub(crate) struct EdgeState {
     http: HttpConfig,
     pub(crate) certificates: CertificateStore,
     handshake_failures: HandshakeFailures,
-    limiter: Mutex<ClientLimiter>,
+    pub(crate) limiter: Mutex<ClientLimiter>,
+    reset_secret: ResetSecret,
     is_stopping: AtomicBool,
     connections: Family<ListenerLabels, Counter>,
 }
@@ -121,6 +123,7 @@ impl EdgeState {
             certificates: CertificateStore::default(),
             handshake_failures: HandshakeFailures::default(),
             limiter: Mutex::default(),
+            reset_secret: ResetSecret::random(),
             is_stopping: AtomicBool::new(false),
             connections: Family::default(),
         }

@@ -12,6 +12,7 @@ import pytest
 
 from clients.http3 import Http3Client
 from clients.secured import annotated, curl, expect, route, secured
+from clients.test_edge_guards import restart
 from harness import programs
 from harness.federation import ADMIN_PORTS, reference, resource
 from harness.processes import SEED, Address, output_of, wait_for
@@ -141,6 +142,21 @@ def test_a_broken_response_does_not_look_complete(site):
     connection.sendall(b"HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n1\r\na\r\n")
     connection.close()
     assert client.reply(stream).reset == 0x102
+
+
+def test_a_restarted_edge_resets_the_connections_of_the_killed_one(site):
+    serve(site)
+    client = Http3Client(site.address)
+    assert client.get("/web").status == 200
+    site.home.edge_pid = restart(site, "edge", site.home.edge_pid)
+    expect(200, f"{site.http}/web")
+    assert Http3Client(site.address).get("/web").status == 200
+    # aioquic does not act on a stateless reset.
+    old = client.quic._peer_cid
+    client.socket.sendto(b"\x40" + old.cid + bytes(100), site.address)
+    client.socket.settimeout(60)
+    while not client.socket.recv(2**16).endswith(old.stateless_reset_token):
+        pass
 
 
 def test_a_reload_keeps_an_open_request(site):

@@ -5,6 +5,7 @@ use std::net::UdpSocket;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use quinn::crypto::HmacKey;
 use quinn::crypto::rustls::QuicServerConfig;
 use quinn::{EndpointConfig, ServerConfig, TokioRuntime, TransportConfig};
 use rialto_gateway_http::config::HttpConfig;
@@ -36,6 +37,7 @@ impl Endpoint {
     /// Once it `is_replaced`, it leaves the reading of the socket to another process.
     pub fn new(
         socket: UdpSocket,
+        reset_key: Arc<dyn HmacKey>,
         config: HttpConfig,
         budget: MemoryBudget,
         is_replaced: fn() -> bool,
@@ -62,7 +64,7 @@ impl Endpoint {
             .incoming_buffer_size(limits::WINDOW_BYTES_MIN.into());
 
         let port = Arc::new(SharedPort::new(socket, is_replaced)?);
-        let (mut ids, id) = (EndpointConfig::default(), port.id);
+        let (mut ids, id) = (EndpointConfig::new(reset_key), port.id);
         ids.cid_generator(move || Box::new(id));
         let quic = quinn::Endpoint::new_with_abstract_socket(
             ids,

@@ -53,6 +53,9 @@ impl GatewayControl {
         }
         let now = Instant::now().into_std();
         self.runtime.borrow().restore_spent_tokens(&old.spent_tokens, received_at.elapsed(), now);
+        if let Some(edge) = &self.edge {
+            edge.state.limiter.lock().restore_debts(&old.client_debts, received_at.into_std());
+        }
         reload::report_ready();
         reload::owned().await;
         sockets.take_over().context("cannot steer new tunnel connections to this process")?;

@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use anyhow::Context as _;
 use rialto_gateway_tunnel::pool::{PeerId, TunnelPool};
+use rialto_routing::edge::ClientDebts;
 use rialto_routing::runtime::SpentTokens;
 use rialto_types::id::InstanceId;
 use rialto_wire::reload;
@@ -22,6 +23,7 @@ pub(super) struct ReloadState {
     /// The listeners of an edge that lack no certificate.
     ready_listeners: BTreeSet<String>,
     pub(super) spent_tokens: Vec<SpentTokens>,
+    pub(super) client_debts: ClientDebts,
 }
 
 impl ReloadState {
@@ -52,6 +54,11 @@ impl GatewayControl {
             dialled_peers: self.peer_names(TunnelPool::dialled_peers).await,
             ready_listeners: self.listener_names(true),
             spent_tokens: self.runtime.borrow().spent_tokens(Instant::now()),
+            client_debts: self
+                .edge
+                .iter()
+                .flat_map(|it| it.state.limiter.lock().debts(Instant::now()))
+                .collect(),
         }
     }
 

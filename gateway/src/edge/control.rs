@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Instant;
 
+use rialto_gateway_tunnel::quic::ResetSecret;
 use rialto_routing::edge;
 use rialto_routing::explain::LocalView;
 use rialto_routing::runtime::Runtime;
@@ -52,7 +53,8 @@ pub(crate) enum EdgeUpdate {
 
 impl EdgeControl {
     pub(crate) fn new(config: &EdgeConfig, cluster: &ClusterName) -> Self {
-        let state = EdgeState::new(config, cluster);
+        let reset_secret = ResetSecret::load_or_create(&config.common().data_folder);
+        let state = EdgeState { reset_secret, ..EdgeState::new(config, cluster) };
         let (table, documents) = Default::default();
         Self { cluster: cluster.clone(), state: Arc::new(state), table, documents }
     }

@@ -37,11 +37,13 @@ pub(super) async fn serve(http: Rc<HttpContext>, listener: UdpListener) {
 
 async fn accept_clients(http: &Rc<HttpContext>, listener: &UdpListener) -> io::Result<()> {
     let shared = &http.shared;
-    let config = shared.tables.with(|it| EdgeView::of(it).state.http);
+    let state = shared.tables.with(|it| Arc::clone(&EdgeView::of(it).state));
+    let port = listener.socket.local_addr()?.port();
+    let key = state.reset_secret.http3_reset_key(port);
     let socket = listener.socket.as_fd().try_clone_to_owned()?.into();
     let is_replaced = || reload::phase().is_replaced();
-    let endpoint = Endpoint::new(socket, config, shared.metrics.memory.clone(), is_replaced)?;
-    let port = listener.socket.local_addr()?.port();
+    let endpoint =
+        Endpoint::new(socket, key, state.http, shared.metrics.memory.clone(), is_replaced)?;
     let closed = CancellationToken::new();
     let _on_abort = closed.drop_guard_ref();
     while let Some(incoming) = endpoint.accept().await {

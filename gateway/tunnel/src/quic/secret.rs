@@ -62,6 +62,12 @@ impl ResetSecret {
         Arc::new(hmac::Key::new(hmac::HMAC_SHA256, self.derive(b"stateless resets").as_ref()))
     }
 
+    /// For one HTTP/3 port. With a shared key, one port would reveal the reset tokens of another.
+    pub fn http3_reset_key(&self, port: u16) -> Arc<dyn HmacKey> {
+        let derived = self.derive(format!("HTTP/3 on port {port}").as_bytes());
+        Arc::new(hmac::Key::new(hmac::HMAC_SHA256, derived.as_ref()))
+    }
+
     pub(super) fn connection_id_key(&self) -> ConnectionIdKey {
         let derived = self.derive(b"connection ids");
         let bytes = derived.as_ref().first_chunk().expect("SHA-256 has 32 bytes");
