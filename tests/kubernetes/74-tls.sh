@@ -14,7 +14,7 @@ vault() { k "$1" --namespace vault "${@:2}"; }
 # page_block PAGE LANGUAGE N: that code block, for vault/web; other checks occupy `books`.
 page_block() {
   awk -v fence='```'"$2" -v wanted="$3" \
-    '/^```/ { inside = $0 == fence && ++seen == wanted; next } inside' "docs/tasks/$1.md" |
+    '/^```/ { inside = $0 == fence && ++seen == wanted; next } inside' "docs/tasks/$1" |
     sed "s/^\\$ //; s/books/vault/g; s/ratings/web/g; s|deploy/helm|$PWD/&|"
 }
 follow_page() { # KUBECONFIG PAGE LANGUAGE N
@@ -43,7 +43,7 @@ edge_http3() {
 
 # The directory is also the image of both pods.
 mkdir -p "$tls"/{etc,var/lib/nginx}
-follow_page "$EAST" caller-certificates console 1
+follow_page "$EAST" caller-certificates.md console 1
 issue_certificate web web.example.com
 issue_certificate client gateway.example.com
 issue_certificate tls server.test
@@ -86,21 +86,21 @@ metadata: {name: web}
 X
 until_has "plain HTTP request was sent to HTTPS port" plain_call
 
-page_block backend-tls yaml 1 >"$tls/tls.yaml"
-follow_page "$WEST" backend-tls sh 1
+page_block backend-tls.md yaml 1 >"$tls/tls.yaml"
+follow_page "$WEST" backend-tls.md sh 1
 until_has "No required SSL certificate" plain_call
 until_has "True True" vault "$WEST" get backendtlspolicy web -o 'jsonpath={..conditions[*].status}'
 step "a BackendTLSPolicy encrypts the last hop, and nginx demands a client certificate"
-follow_page "$WEST" backend-tls sh 2
+follow_page "$WEST" backend-tls.md sh 2
 are_ready "$WEST"
 until_has "web.example.com CN=client" plain_call
 step "west's gateways present the certificate of backendTls.clientCertificateSecret"
 
 tls_helm "$EAST" upgrade rialto deploy/helm/rialto --reuse-values \
   --set edge.enabled=true,edge.replicas=1,networkPolicy.enabled=true >/dev/null
-follow_page "$EAST" caller-certificates sh 1
+follow_page "$EAST" caller-certificates.md sh 1
 are_ready "$EAST"
-page_block caller-certificates yaml 1 >"$tls/strict.yaml"
+page_block caller-certificates.md yaml 1 >"$tls/strict.yaml"
 r apply --wait -f "$tls/strict.yaml" >/dev/null
 # The pod's own account is `default`, so this identity comes from the certificate.
 as_shop="CN=client URI=spiffe://east.rialto/ns/vault/sa/shop"
@@ -114,8 +114,8 @@ on_east_nodes "delete table ip policies"
 r delete --wait -f "$tls/strict.yaml" >/dev/null 2>&1
 step "with callerTls only a certificate gets through, also behind the chart's NetworkPolicy"
 
-page_block http3 yaml 1 >"$tls/gateway.yaml"
-follow_page "$EAST" http3 sh 1
+page_block http3.md yaml 1 >"$tls/gateway.yaml"
+follow_page "$EAST" http3.md sh 1
 vault "$EAST" apply -f - >/dev/null <<'X'
 apiVersion: gateway.networking.k8s.io/v1
 kind: HTTPRoute
