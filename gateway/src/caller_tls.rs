@@ -102,7 +102,6 @@ impl CallerTls {
         client: &mut Downstream,
     ) -> Result<SocketTls, Refusal> {
         let name = tcp::peek_server_name(&client.stream).await.ok_or(None)?.unwrap_or_default();
-        import(shared, &name).await;
         let tables = shared.tables.current();
         let destination = certificate::destination(&tables.snapshot, &name);
         let protocol = destination.map(|(_, port)| port.app_protocol).unwrap_or_default();
@@ -118,12 +117,15 @@ impl CallerTls {
         let identity =
             certificate::identity(&uris, trust_domain, identities, &tables.local.cluster);
         client.identity = Some(identity.map_err(|error| ("caller_identity", error.to_string()))?);
-        let (service, port) = destination.ok_or_else(|| {
-            (
-                "server_name",
-                format!("its server name `{name}` selects no imported service and port"),
-            )
-        })?;
+        import(shared, &name).await;
+        let tables = shared.tables.current();
+        let (service, port) =
+            certificate::destination(&tables.snapshot, &name).ok_or_else(|| {
+                (
+                    "server_name",
+                    format!("its server name `{name}` selects no imported service and port"),
+                )
+            })?;
         (client.service, client.port) = (service.clone(), port.port.get());
         Ok(tls)
     }

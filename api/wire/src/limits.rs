@@ -114,3 +114,5 @@ pub(crate) const ENDPOINT_TLS_FINDING_TIME: Duration = Duration::from_secs(60);
 pub(crate) const ENDPOINT_TLS_CONFIGS_MAX: usize = 4_096;
 /// Policies with failed handshakes in one report: a screenful.
 pub(crate) const ENDPOINT_TLS_FINDINGS_MAX: usize = 16;
+/// Imports that wait for the control plane. Callers can name services that do not exist.
+pub(crate) const IMPORTS_DUE_MAX: usize = 200_000;

@@ -46,7 +46,8 @@ pub(super) async fn renew_imports(bridges: ControlPlaneNodes, receiver: Arc<dyn 
         };
         let now = Instant::now();
         reported.retain(|_, at| *at + idle_timeout / 4 > now);
-        due.extend(services.into_iter().filter(|service| !reported.contains_key(service)));
+        let room = limits::IMPORTS_DUE_MAX - due.len();
+        due.extend(services.into_iter().filter(|it| !reported.contains_key(it)).take(room));
         while !due.is_empty() {
             let batch = due.iter().take(limits::IMPORT_REQUEST_SERVICES_MAX);
             let batch: Vec<ServiceName> = batch.cloned().collect();
