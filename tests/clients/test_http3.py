@@ -153,10 +153,13 @@ def test_a_restarted_edge_resets_the_connections_of_the_killed_one(site):
     assert Http3Client(site.address).get("/web").status == 200
     # aioquic does not act on a stateless reset.
     old = client.quic._peer_cid
-    client.socket.sendto(b"\x40" + old.cid + bytes(100), site.address)
-    client.socket.settimeout(60)
-    while not client.socket.recv(2**16).endswith(old.stateless_reset_token):
-        pass
+    client.socket.settimeout(1)
+
+    def is_reset():
+        client.socket.sendto(b"\x40" + old.cid + bytes(100), site.address)
+        return client.socket.recv(2**16).endswith(old.stateless_reset_token)
+
+    wait_for("a stateless reset", is_reset)
 
 
 def test_a_reload_keeps_an_open_request(site):

@@ -82,8 +82,15 @@ impl SharedPort {
         message.put_u16(meta.addr.port());
         message.put_u16(meta.stride as u16);
         let sent = owner.inbox().and_then(|inbox| self.outbox.send_to_addr(&message, &inbox));
-        sent.err().is_none_or(|error| error.kind() == io::ErrorKind::WouldBlock)
+        sent.err().is_none_or(|error| error.kind() != io::ErrorKind::ConnectionRefused)
     }
+}
+
+/// The rest of a batch is dropped. Endpoints share their reset key, so one that got another's
+/// packet would reset a live connection (RFC 9000, 21.11).
+fn bytes_of_first_owner(batch: &[u8], stride: usize) -> usize {
+    let first = EndpointId::of(batch);
+    batch.chunks(stride.max(1)).take_while(|it| EndpointId::of(it) == first).map(<[u8]>::len).sum()
 }
 
 fn read_trailer(message: &[u8]) -> Option<RecvMeta> {
@@ -112,6 +119,7 @@ impl AsyncUdpSocket for SharedPort {
         }
         let count = ready!(self.udp.poll_recv(context, buffers, metas))?;
         for (buffer, meta) in buffers.iter().zip(metas).take(count) {
+            meta.len = bytes_of_first_owner(&buffer[..meta.len], meta.stride);
             if self.forward(&buffer[..meta.len], meta) {
                 meta.len = 0;
             }
