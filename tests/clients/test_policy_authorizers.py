@@ -1,6 +1,7 @@
 """The authorizer of an AccessPolicy, for callers in the service's cluster and in another."""
 
 import itertools
+import re
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -160,6 +161,8 @@ def test_an_authorizer_that_needs_itself_or_is_gone_denies(site, authorizer):
     site.federation.apply([policy(authorizer.name, authorizer)])
     site.wait_for_finding(f"tests/{authorizer.name} has an authorizer itself")
     assert "an authorizer cannot have an authorizer" in expect(403, url)
+    refused = rf'web-{authorizer.address.port}".*result="refused"'
+    wait_for("the refusal", lambda: re.search(refused, site.away.page(9903, "/metrics")))
     del site.away.services[authorizer.name]
     site.away.publish()
     site.wait_for_finding(f"does not import its authorizer tests/{authorizer.name}")

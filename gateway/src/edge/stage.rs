@@ -68,7 +68,7 @@ impl Stage for EdgeClient {
         let RequestDecision { listener, rule, filters, rule_filters, timeout, action, guards } =
             decision;
         request.authorization =
-            guards.authorizer.as_deref().map(|it| authorization(it, request.head));
+            guards.authorizer.as_deref().map(|it| authorization(it, rule, request.head));
         // The port's protocol may have changed since the client connected.
         if listener.protocol.is_tls() != self.is_tls {
             return Err(refused(CallError::new(Code::Misdirected, "open a new connection")));
@@ -128,9 +128,13 @@ impl Stage for EdgeClient {
     }
 }
 
-fn authorization<'a>(authorizer: &'a Authorizer, asked: &'a RequestHead) -> Rc<Authorization<'a>> {
+fn authorization<'a>(
+    authorizer: &'a Authorizer,
+    rule: &'a str,
+    asked: &'a RequestHead,
+) -> Rc<Authorization<'a>> {
     let (service, port) = authorizer.target.in_view().expect("a table has only valid authorizers");
-    Rc::new(Authorization { service, port, options: &authorizer.options, asked })
+    Rc::new(Authorization { service, port, options: &authorizer.options, asked, rule })
 }
 
 /// RFC 7838. The listener's port may differ from the one that the client dialled.

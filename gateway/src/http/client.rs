@@ -141,6 +141,9 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
         match result {
             Ok(response) => {
                 flow.bytes.to_client = response.body_bytes;
+                if response.is_denial {
+                    flow.record_failure(Code::ClientDenied, "authorizer_denied");
+                }
                 let is_reusable = response.keep_alive && is_consumed;
                 let status =
                     ResponseStatus { http: Some(response.status), grpc: response.grpc_status };

@@ -461,7 +461,10 @@ impl ResponseSink<'_> {
         let Some(status) = grpc_status.filter(|_| self.body.is_some()) else {
             return self.stream.reset(ErrorCode::INTERNAL_ERROR);
         };
-        let message = "the response was interrupted; see the gateway's access log";
+        let message = match status {
+            grpc::RESOURCE_EXHAUSTED => "the request's body is larger than allowed",
+            _ => "the response was interrupted; see the gateway's access log",
+        };
         // This only fails if the stream has already ended.
         let _ = self.stream.send_headers(true, |out| encode::grpc_trailers(status, message, out));
     }

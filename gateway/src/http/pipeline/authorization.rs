@@ -9,7 +9,6 @@ use bytes::Bytes;
 use rialto_gateway_http::authorizer::{self, CALLER_HEADER, Decision, ReplyError};
 use rialto_gateway_http::error::CodecError;
 use rialto_gateway_http::head::RequestHead;
-use rialto_routing::authorize::namespace_of;
 use rialto_routing::authorize::requirements::{AuthorizerRef, asking_identity};
 use rialto_routing::failure::refusal::Rejection;
 use rialto_routing::normalize::is_same_header;
@@ -38,6 +37,8 @@ pub(crate) struct Authorization<'a> {
     pub(crate) port: u16,
     pub(crate) options: &'a AuthorizerOptions,
     pub(crate) asked: &'a RequestHead,
+    /// The rule that names it, as `KIND NAMESPACE/NAME rule NUMBER`.
+    pub(crate) rule: &'a str,
 }
 
 impl Request<'_> {
@@ -71,13 +72,14 @@ impl Request<'_> {
             let read = read.map_err(|_| RequestAbort::Local(LocalResponse::request_timeout()))?;
             body = authorizer::unframe(framing, read?)?.0;
         }
-        let Authorization { ref service, port, options, asked } = *authorization;
+        let Authorization { ref service, port, options, asked, rule } = *authorization;
         let (mut head, body) =
             authorizer::request(options, asked, Some(self.downstream.address), body)?;
         propagation::inject(flow, &mut head);
         let caller = flow.caller.identity.as_ref();
         let decision = ask(
             (self.http, self.tables),
+            rule,
             (service, port, options),
             (self.downstream.address, caller),
             (head, body),
@@ -127,7 +129,10 @@ pub(crate) fn ask_for_policy(
     let mut asked = head.clone();
     policy::name_caller(&mut asked, &flow.caller);
     asked.remove_headers(|name| is_same_header(name, SERVICE_HEADER));
-    asked.add_header(SERVICE_HEADER, protected.to_string().trim_end_matches(".local").as_bytes());
+    let mut name = protected.clone();
+    name.strip_local();
+    asked.add_header(SERVICE_HEADER, name.to_string().as_bytes());
+    let subject = format!("service {name}");
     let mut request = authorizer::request(&options, &asked, flow.caller.address, Vec::new());
     request.iter_mut().for_each(|(head, _)| propagation::inject(flow, head));
 
@@ -142,12 +147,14 @@ pub(crate) fn ask_for_policy(
         let request =
             request.map_err(|it| Rejection::new(Code::ClientDenied, it.label(), it.to_string()))?;
         let caller = (Ipv4Addr::UNSPECIFIED.into(), Some(&identity));
-        ask((&http, &tables), (&service, port, &options), caller, request).await
+        ask((&http, &tables), &subject, (&service, port, &options), caller, request).await
     })
 }
 
+/// `subject` is what the authorizer protects, as `KIND NAMESPACE/NAME`. Its team owns a failure.
 async fn ask(
     (http, tables): (&Rc<HttpContext>, &Rc<Tables>),
+    subject: &str,
     (service, port, options): (&ServiceName, u16, &AuthorizerOptions),
     (address, identity): (IpAddr, Option<&SpiffeId>),
     (head, body): (RequestHead, Bytes),
@@ -177,11 +184,12 @@ async fn ask(
         (Err(_), _) => ReplyError::Incomplete.to_string(),
     };
     let text = format!("requests are denied because the authorizer {service} fails: {problem}");
-    if let Some(Ok(namespace)) = identity.and_then(namespace_of).map(str::parse) {
+    if let Some(Ok(namespace)) = subject.split([' ', '/']).nth(1).map(str::parse) {
         let cause = format!("{namespace} {service}");
-        let finding = Finding::new("authorizers", FindingLevel::Failed, text.clone())
-            .with_fix("start it, allow the gateway's calls to it, and check its `protocol`")
-            .with_owner(FindingOwner::Namespace(namespace));
+        let finding =
+            Finding::new("authorizers", FindingLevel::Failed, format!("{subject}: {text}"))
+                .with_fix("start it, allow the gateway's calls to it, and check its `protocol`")
+                .with_owner(FindingOwner::Namespace(namespace));
         http.shared.metrics.recent_failures.record(cause, finding);
     }
     Err(Rejection::new(Code::ClientDenied, "authorizer_failed", text))
