@@ -57,7 +57,9 @@ pub(crate) async fn summarize(
     loop {
         let (edges, tls) =
             (tables.borrow_and_update().clone().unwrap_or_default(), tls_of(&local.borrow()));
-        send_if_changed(&sender, edge::summarize(&tls, edges.values().flatten().map(Arc::as_ref)));
+        let mut summary = edge::summarize(&tls, edges.values().flatten().map(Arc::as_ref));
+        summary.is_truncated |= edges.values().any(Option::is_none);
+        send_if_changed(&sender, summary);
         tokio::select! {
             Ok(()) = tables.changed() => {}
             true = local.wait_for(|it| tls_of(it) != tls).map(|it| it.is_ok()) => {}

@@ -174,11 +174,11 @@ def test_an_invalid_restriction_closes_its_listener_or_the_gateway(site):
 
 
 def test_an_unknown_setting_keeps_the_last_valid_ones(site):
-    site.serve([route("known", "web", WEB)], {"allowed-clients": "127.0.0.1"})
+    site.serve([route("known", "web", WEB)], {"health-path": "/up"})
     expect(200, f"{site.http}/known")
-    site.serve([route("unknown", "web", WEB)], {"alowed-clients": "127.0.0.1"})
+    site.serve([route("unknown", "web", WEB)], {"helth-path": "/up"})
     expect(200, f"{site.http}/unknown")
-    assert curl(f"{site.http}/unknown", "--interface", "127.0.0.2").status == 403
+    assert curl(f"{site.http}/up").status == 200
     site.wait_for_finding("the last valid value stays in use")
 
 

@@ -52,7 +52,7 @@ def allowing(name, *rules):
 def test_a_plan_names_calls_that_lose_their_encryption(site):
     rule = {"backendRefs": [reference("next") | {"port": PLAIN}]}
     shift = resource("HTTPRoute", "web", {"parentRefs": [reference("web")], "rules": [rule]})
-    text = "BackendTLSPolicy tests/web encrypts in home would move to tests/next"
+    text = "BackendTLSPolicy tests/web in home would move to tests/next"
     wait_for_plan(site, shift, text)
 
 

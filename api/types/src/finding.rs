@@ -117,6 +117,12 @@ pub struct AgentDiagnostics {
 }
 
 impl AgentDiagnostics {
+    /// For lists of clusters, which the rules would make many times larger.
+    #[must_use]
+    pub fn without_local_rules(&self) -> Self {
+        Self { local_rules: LocalRules::default(), ..self.clone() }
+    }
+
     /// Why the agent cannot read the source that a service came from.
     pub fn source_failure(&self, origin: &ServiceOrigin) -> Option<&str> {
         let about = ServiceOrigin::finding_subject(&origin.source);

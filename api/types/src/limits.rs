@@ -250,8 +250,10 @@ pub const LOCAL_TABLE_BYTES_MAX: usize = 32 * 1024 * 1024;
 
 /// Characters of each text of a finding: a few lines on a terminal.
 pub const FINDING_TEXT_CHARS_MAX: usize = 1_000;
-/// The summary of a cluster's own rules: about 200. Those of all clusters share one gRPC message.
+/// The summary of a cluster's own rules: about 200.
 pub const LOCAL_RULES_BYTES_MAX: usize = 32 * 1024;
+/// Those of all agents of one control plane node, which share a gRPC message with their health.
+pub const LOCAL_RULES_TOTAL_BYTES_MAX: usize = 512 * 1024;
 
 /// Exceptions of one export, and labels or ports of one exception; they are sent with its import.
 pub const DIRECT_ACCESS_ITEMS_MAX: usize = 16;

@@ -36,7 +36,7 @@ pub enum LocalRuleKind {
 #[serde(rename_all = "camelCase")]
 pub struct LocalRules {
     pub rules: Arc<[LocalRule]>,
-    /// Whether the cluster has more rules than its agent may report.
+    /// Whether some are missing: there are too many, a Gateway is invalid, or the agent is gone.
     pub is_truncated: bool,
 }
 
@@ -48,13 +48,14 @@ impl LocalRule {
 }
 
 impl LocalRules {
-    /// Keeps the first rules, up to [`limits::LOCAL_RULES_BYTES_MAX`].
+    /// Keeps the first rules, up to the share of one of so many `clusters`.
     #[must_use]
-    pub fn truncated(self) -> Self {
+    pub fn truncated(self, clusters: usize) -> Self {
+        let share = limits::LOCAL_RULES_TOTAL_BYTES_MAX / clusters.max(1);
         let mut bytes = 0;
         let fits = |rule: &&LocalRule| {
             bytes += serde_json::to_vec(rule).expect("a rule is JSON").len();
-            bytes <= limits::LOCAL_RULES_BYTES_MAX
+            bytes <= share.min(limits::LOCAL_RULES_BYTES_MAX)
         };
         let rules: Arc<[LocalRule]> = self.rules.iter().take_while(fits).cloned().collect();
         Self { is_truncated: self.is_truncated || rules.len() < self.rules.len(), rules }

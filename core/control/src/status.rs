@@ -92,7 +92,7 @@ pub fn cluster(
         services: count(view.services),
         exports: count(state.export_count(name)),
         exports_restricted: state.has_export_grants(name),
-        examined: liveness.agent_diagnostics(name).cloned(),
+        examined: liveness.agent_diagnostics(name).map(|it| it.without_local_rules()),
     })
 }
 

@@ -7,22 +7,35 @@ use rialto_types::api::plan::{Caveat, CaveatKind, Impact, PredictedDestination, 
 use rialto_types::id::{ClusterName, ServiceName};
 use rialto_types::local_rules::{LocalRule, LocalRuleKind, LocalRules};
 use rialto_types::resource::cluster::ContactState;
+use rialto_types::text::abbreviate;
 
+use crate::limits;
 use crate::visibility::Visibility;
 
 /// The policy that encrypts the calls to a service in a cluster.
 type TlsPolicies<'a> = BTreeMap<(&'a ServiceName, &'a ClusterName), &'a str>;
 
-/// An agent that is gone cannot vouch for a restriction, so its rules are left out.
+/// Each cluster's rules, and whether some are missing. An agent that is gone vouches for none.
+fn reported(agents: &[AgentReport]) -> impl Iterator<Item = (&ClusterName, &[LocalRule], bool)> {
+    agents.iter().filter_map(|agent| {
+        let all = &agent.examined.as_ref()?.local_rules;
+        Some(match agent.contact.state == ContactState::Connected {
+            true => (&agent.cluster, &all.rules[..], all.is_truncated),
+            false => (&agent.cluster, &[][..], !all.is_empty()),
+        })
+    })
+}
+
 pub(crate) fn of_service(
     agents: &[AgentReport],
     service: &ServiceName,
 ) -> BTreeMap<ClusterName, LocalRules> {
-    let connected = agents.iter().filter(|it| it.contact.state == ContactState::Connected);
-    let found = connected.filter_map(|agent| {
-        let LocalRules { rules, is_truncated } = &agent.examined.as_ref()?.local_rules;
-        let rules = rules.iter().filter(|it| it.services.contains(service)).cloned().collect();
-        Some((agent.cluster.clone(), LocalRules { rules, is_truncated: *is_truncated }))
+    let found = reported(agents).map(|(cluster, all, is_truncated)| {
+        let names_it = |it: &&LocalRule| {
+            it.services.contains(service) || it.authorizer.as_ref() == Some(service)
+        };
+        let rules = all.iter().filter(names_it).cloned().collect();
+        (cluster.clone(), LocalRules { rules, is_truncated })
     });
     found.filter(|(_, rules)| !rules.is_empty()).collect()
 }
@@ -34,15 +47,12 @@ pub(crate) fn caveats(
     visibility: &Visibility,
     impact: &Impact,
 ) -> Vec<Caveat> {
-    let agents = agents.iter().filter(|agent| visibility.sees_cluster(&agent.cluster));
-    let rules = Vec::from_iter(agents.flat_map(|agent| {
-        let rules = agent.examined.iter().flat_map(|it| it.local_rules.rules.iter());
-        rules.filter_map(|rule| Some((&agent.cluster, visibility.local_rule(rule)?)))
+    let clusters = || reported(agents).filter(|(cluster, ..)| visibility.sees_cluster(cluster));
+    let rules = Vec::from_iter(clusters().flat_map(|(cluster, all, _)| {
+        all.iter().filter_map(move |rule| Some((cluster, visibility.local_rule(rule)?)))
     }));
     let opened: BTreeSet<_> = impact.gains.iter().map(|it| &it.service).collect();
-    let mut failing: BTreeSet<_> = impact.failures.iter().map(|it| &it.service).collect();
-    failing.extend(impact.denials.iter().map(|it| &it.service));
-    failing.extend(impact.stranded.iter().map(|it| &it.service));
+    let failing = impact.failing_services();
     let (mut tls, mut found) = (TlsPolicies::new(), Vec::new());
     for (cluster, LocalRule { kind, object, text, services, authorizer }) in &rules {
         if *kind == LocalRuleKind::BackendTls {
@@ -59,6 +69,12 @@ pub(crate) fn caveats(
         );
     }
     found.splice(..0, impact.moves.iter().filter_map(|it| lost_encryption(it, &tls)));
+    let cut = Vec::from_iter(clusters().filter_map(|(name, _, is_cut)| is_cut.then_some(name)));
+    if !cut.is_empty() && impact.services > 0 {
+        let cut = abbreviate(&cut, limits::PLAN_NAMES_MAX);
+        let text = format!("Only some edge routes and BackendTLSPolicies of {cut} are known.");
+        found.insert(0, Caveat { kind: CaveatKind::Truncated, services: Vec::new(), text });
+    }
     let mut seen = BTreeSet::new();
     found.retain(|caveat| seen.insert(caveat.text.clone()));
     found
@@ -72,7 +88,7 @@ fn lost_encryption(moved: &TrafficMove, tls: &TlsPolicies<'_>) -> Option<Caveat>
     let from = moved.destinations.iter().find(|it| growth(it) < 0.0 && policy(it).is_some())?;
     let to = moved.destinations.iter().find(|it| growth(it) > 0.0 && policy(it).is_none())?;
     let text = format!(
-        "Calls that {} encrypts in {} would move to {} in {}, for which no such policy is known.",
+        "Calls under {} in {} would move to {} in {}, for which no such policy is known.",
         policy(from)?,
         from.cluster,
         to.backend,

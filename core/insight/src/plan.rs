@@ -106,8 +106,11 @@ impl Question<'_> {
         impact.gains = gains(state, self.after.state(), permissions);
         let max = limits::PLAN_ENTRIES_MAX;
         impact.caveats.extend(caveats::truncate(&mut impact.gains, max, "gains of access"));
-        let mut local = local_rules::caveats(observations.agents, self.visibility, &impact);
-        let cut = caveats::truncate(&mut local, limits::PLAN_NAMES_MAX, "rules of single clusters");
+        let mut local =
+            unpredicted::authorizers([self.before, self.after], self.visibility, &impact);
+        local.extend(local_rules::caveats(observations.agents, self.visibility, &impact));
+        let cut =
+            caveats::truncate(&mut local, limits::PLAN_NAMES_MAX, "affected routes and policies");
         impact.caveats.extend(local.into_iter().chain(cut));
         impact
     }

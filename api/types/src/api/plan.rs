@@ -3,6 +3,7 @@
 //! `POST /api/v1/plan` takes a [`PlanRequest`] and returns a [`Plan`]. `POST /api/v1/rehearsal`
 //! takes a [`RehearsalRequest`] and returns a [`Rehearsal`]. Neither changes anything.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use schemars::JsonSchema;
@@ -240,4 +241,13 @@ pub enum CaveatKind {
     Truncated,
     /// Some services, requests or changes were not evaluated, so a disruption may have been missed.
     Incomplete,
+}
+
+impl Impact {
+    /// The services of which some calls would newly fail or be denied.
+    pub fn failing_services(&self) -> BTreeSet<&ServiceName> {
+        let failed = self.failures.iter().map(|it| &it.service);
+        let denied = self.denials.iter().map(|it| &it.service);
+        failed.chain(denied).chain(self.stranded.iter().map(|it| &it.service)).collect()
+    }
 }

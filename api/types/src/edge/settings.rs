@@ -246,23 +246,6 @@ impl ClientRules {
         Ok(())
     }
 
-    /// Takes from `other` each rule that is not set.
-    pub fn fill_from(&mut self, other: &Self) {
-        fn fill<T: Default + PartialEq + Clone>(own: &mut T, other: &T) {
-            if is_default(own) {
-                own.clone_from(other);
-            }
-        }
-        let Self { allowed, denied, max_body_bytes, rate, rate_per_address, jwt, is_closed } = self;
-        fill(allowed, &other.allowed);
-        fill(denied, &other.denied);
-        fill(max_body_bytes, &other.max_body_bytes);
-        fill(rate, &other.rate);
-        fill(rate_per_address, &other.rate_per_address);
-        fill(jwt, &other.jwt);
-        fill(is_closed, &other.is_closed);
-    }
-
     pub fn limits_rate(&self) -> bool {
         self.rate.per_second.or(self.rate_per_address.per_second).is_some()
     }

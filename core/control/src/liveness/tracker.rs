@@ -225,11 +225,12 @@ impl LivenessTracker {
         clock: Timestamp,
         now: Instant,
     ) {
+        let agents = self.agents.len();
         let Some(agent) = self.agent(cluster, stream) else { return };
         let DiagnosticsReport { version, at, pod, findings, direct_access, local_rules } =
             diagnostics;
         let direct_access = direct_access::recent(direct_access, at);
-        let local_rules = local_rules.truncated();
+        let local_rules = local_rules.truncated(agents);
         let findings = findings.into_iter().take(limits::FINDINGS_MAX).map(Finding::truncated);
         let findings = findings.collect();
         let ahead = i128::from(at.unix_ms) - i128::from(clock.unix_ms);

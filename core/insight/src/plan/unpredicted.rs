@@ -3,9 +3,10 @@
 use rialto_control::compile::Compilation;
 use rialto_routing::authorize;
 use rialto_routing::choose::shares;
-use rialto_types::api::plan::{Caveat, CaveatKind};
+use rialto_types::api::plan::{Caveat, CaveatKind, Impact};
 use rialto_types::id::{ClusterName, Hostname, ServiceName};
-use rialto_types::resource::policy::Unit;
+use rialto_types::object::{Kind, Resource, Spec};
+use rialto_types::resource::policy::{ExternalAuthorizer, Unit};
 use rialto_types::snapshot::{
     Access, CompiledPolicy, LimitEntry, RouteRule, Snapshot, TrafficEntry,
 };
@@ -17,6 +18,7 @@ use super::rate_limits;
 use super::samples::Samples;
 use super::scenario::Scenario;
 use crate::limits;
+use crate::visibility::Visibility;
 
 /// The new settings of a service that gets at most `rate` calls a second.
 pub(super) fn settings(
@@ -198,4 +200,44 @@ pub(super) fn direct_calls(service: &ServiceName, versions: [&Compilation; 2]) -
         found.push(caveat(kind, cluster, &effect));
     }
     found
+}
+
+/// The AccessPolicies whose authorizer would fail, and the new ones whose authorizer is missing.
+pub(super) fn authorizers(
+    [before, after]: [&Compilation; 2],
+    visibility: &Visibility,
+    impact: &Impact,
+) -> Vec<Caveat> {
+    let failing = impact.failing_services();
+    let caveat = |policy: &Resource| {
+        let Spec::AccessPolicy(spec) = &policy.spec else { return None };
+        let ExternalAuthorizer { service, port, .. } =
+            &**spec.authorizer.as_ref().filter(|_| spec.mode.is_enforced())?;
+        let namespace = policy.metadata.namespace.as_ref()?;
+        let is_missing = || {
+            let entry = after.services().get(service);
+            let mut ports = entry.iter().flat_map(|it| it.definition.exporters.values().flatten());
+            ports.all(|it| it.port != *port) && visibility.reads_services_in(&service.namespace)
+        };
+        let is_new = before.state().resource(&policy.key()) != Some(policy);
+        let cause = match failing.contains(service) {
+            true => format!("while gateways cannot call its authorizer {service}"),
+            false if is_new && is_missing() => {
+                format!("until a cluster exports its authorizer {service} port {port}")
+            }
+            false => return None,
+        };
+        let targets =
+            Vec::from_iter(spec.target_refs.iter().map(|it| format!("{namespace}/{}", it.name)));
+        let text = match visibility.reads_in(Kind::AccessPolicy, namespace) {
+            true => format!(
+                "{} denies requests to {} {cause}.",
+                policy.key(),
+                abbreviate(&targets, limits::PLAN_NAMES_MAX)
+            ),
+            false => format!("A policy that you may not read denies requests {cause}."),
+        };
+        Some(Caveat { kind: CaveatKind::Incomplete, services: vec![service.clone()], text })
+    };
+    after.state().resources(Kind::AccessPolicy).filter_map(caveat).collect()
 }

@@ -36,7 +36,7 @@ pub(super) fn service_failures(agents: &[AgentReport]) -> BTreeMap<&ServiceName,
 
 /// All of an agent's findings, including clock skew, worst first.
 fn diagnosis(agent: &AgentReport) -> Option<AgentDiagnostics> {
-    let mut diagnosis = agent.examined.clone()?;
+    let mut diagnosis = agent.examined.as_ref()?.without_local_rules();
     diagnosis.findings.extend(clock_skew(diagnosis.clock_ahead_ms));
     diagnosis.findings.sort_by_key(|finding| match finding.level {
         FindingLevel::Failed => 0,

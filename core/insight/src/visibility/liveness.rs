@@ -6,7 +6,7 @@
 
 use rialto_control::liveness::{AgentReport, LivenessReport};
 use rialto_types::finding::{AgentDiagnostics, Finding};
-use rialto_types::id::Namespace;
+use rialto_types::id::{Namespace, ServiceName};
 use rialto_types::local_rules::LocalRule;
 use rialto_types::resource::cluster::SubscriberStatus;
 
@@ -65,15 +65,18 @@ impl Visibility {
         agents.iter().filter(|agent| self.sees_cluster(&agent.cluster)).map(restrict).collect()
     }
 
-    /// A service's team learns that another team's route leads to it, and nothing else of that.
+    /// A team learns that another team's route leads to its service or asks it, and nothing else.
     pub(crate) fn local_rule(&self, rule: &LocalRule) -> Option<LocalRule> {
+        let is_visible = |service: &&ServiceName| self.sees_services_in(&service.namespace);
+        rule.services.iter().chain(&rule.authorizer).find(is_visible)?;
         let mut visible = rule.clone();
-        visible.services.retain(|service| self.reads_services_in(&service.namespace));
+        visible.services.retain(|service| is_visible(&service));
         if !rule.namespace().is_some_and(|it| self.reads_services_in(&it)) {
-            visible.object = "A route that you may not read".into();
-            (visible.text, visible.authorizer) = ("brings outside clients".into(), None);
+            visible.object = "Another team's route".into();
+            visible.text = "brings outside clients".into();
+            visible.authorizer.take_if(|it| !is_visible(&&*it));
         }
-        (!visible.services.is_empty()).then_some(visible)
+        Some(visible)
     }
 
     fn finding(&self, finding: &Finding) -> Option<Finding> {

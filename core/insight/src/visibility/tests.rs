@@ -182,6 +182,23 @@ fn findings_keep_their_text_only_for_visible_services() {
 }
 
 #[test]
+fn another_teams_route_shows_only_that_it_uses_a_visible_service() {
+    let visibility = visibility(&federation(), "ann");
+    for (backend, authorizer, is_shown) in [
+        ("books/reviews", "ledger/vault", true),
+        ("ledger/vault", "books/reviews", true),
+        ("ledger/vault", "ledger/vault", false),
+    ] {
+        let rule = serde_json::json!({
+            "kind": "EdgeRoute", "object": "HTTPRoute ledger/a", "text": "at Gateway ledger/b",
+            "services": [backend], "authorizer": authorizer,
+        });
+        let seen = visibility.local_rule(&serde_json::from_value(rule).expect("a rule"));
+        assert_eq!((seen.is_some(), format!("{seen:?}").contains("ledger")), (is_shown, false));
+    }
+}
+
+#[test]
 fn a_clusters_imports_name_other_teams_services_only_to_those_who_may_write_it() {
     let mut fixture = federation();
     fixture.run(r#"put RoleBinding own {"role": "operator", "scope": "cluster:east", "subjects": ["user:ada"]}"#);

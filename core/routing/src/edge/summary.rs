@@ -11,11 +11,18 @@ use rialto_types::text::abbreviate;
 
 use crate::limits;
 
-/// Policies and routes with an authorizer come first, because plans depend on them.
+/// Namespaces take turns, so that one cannot use up the limit. In each, policies and routes with an
+/// authorizer come first, because plans depend on them.
 pub fn summarize<'a>(tls: &TlsTable, edges: impl Iterator<Item = &'a EdgeTable>) -> LocalRules {
     let mut routes: Vec<LocalRule> = edges.flat_map(routes).collect();
     routes.sort_by_key(|rule| rule.authorizer.is_none());
-    LocalRules { rules: policies(tls).chain(routes).collect(), is_truncated: false }.truncated()
+    let (mut counts, mut turns) = (BTreeMap::new(), BTreeMap::new());
+    for rule in policies(tls).chain(routes) {
+        let count: &mut usize = counts.entry(rule.namespace()).or_default();
+        *count += 1;
+        turns.insert((*count, rule.namespace()), rule);
+    }
+    LocalRules { rules: turns.into_values().collect(), is_truncated: false }.truncated(1)
 }
 
 fn policies(tls: &TlsTable) -> impl Iterator<Item = LocalRule> {
@@ -95,7 +102,7 @@ fn demands(table: &EdgeTable, listener: &EdgeListener, rule: &EdgeRule) -> Strin
     let limits_rate =
         any(ClientRules::limits_rate) || settings.requests_per_second_per_address.is_some();
     let all = [
-        (any(|it| !it.allowed.is_empty() || !it.denied.is_empty()), "restricts addresses"),
+        (any(|it| !it.allowed.is_empty() || !it.denied.is_empty()), "has address rules"),
         (
             listener.protocol.terminates_tls() && settings.demands_tls13(&listener.name),
             "demands TLS 1.3",

@@ -7,7 +7,7 @@ import { Panel } from '../../components/panel';
 export function LocalRules({ page }: { page: Pick<ServicePage, 'localRules'> }) {
   if (!page.localRules) return null;
   return (
-    <Panel title="Edge routes and TLS to endpoints" note="reported by connected agents">
+    <Panel title="Edge routes and TLS to endpoints" note="reported by the agents">
       <div className="stack">
         {Object.entries(page.localRules).map(([cluster, { rules, isTruncated }]) => (
           <div key={cluster}>
@@ -19,7 +19,10 @@ export function LocalRules({ page }: { page: Pick<ServicePage, 'localRules'> }) 
               </p>
             ))}
             {isTruncated && (
-              <p className="small dim">This cluster has more rules than its agent may report.</p>
+              <p className="small dim">
+                Some of its rules are not known: there are too many, a Gateway is invalid, or its
+                agent is gone.
+              </p>
             )}
           </div>
         ))}

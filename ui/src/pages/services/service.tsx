@@ -127,12 +127,12 @@ export function ServicePageView() {
             <div className="column">
               <RequestFlow page={page} />
               <Callers page={page} />
+              <LocalRules page={page} />
+              <DirectAccess page={page} />
             </div>
             <div className="column">
               <Endpoints page={page} at={at} />
               <StatefulService page={page} />
-              <DirectAccess page={page} />
-              <LocalRules page={page} />
               <Addresses page={page} />
               <Panel
                 title="Changes"

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rialto_types::edge::{
     ANNOTATION_PREFIX, ClientRules, Condition, ConditionKind, EdgeSettings, Gateway, GatewaySpec,
-    ObjectName, ObjectRef, Reason, SettingError,
+    ListenerSettings, ObjectName, ObjectRef, Reason, SettingError,
 };
 use rialto_types::id::Namespace;
 
@@ -65,8 +65,8 @@ struct SettingsReader<'a> {
     closure: Option<String>,
     /// The first mistake that closes nothing.
     mistake: Option<String>,
-    /// Such a name may be a misspelt restriction.
-    has_unknown_name: bool,
+    /// The first unknown name, which may be a misspelt restriction.
+    unknown: Option<String>,
 }
 
 impl SettingsReader<'_> {
@@ -76,8 +76,9 @@ impl SettingsReader<'_> {
         let problem = format!("{source}: {error}");
         let is_unknown = error == SettingError::Unknown
             && listener.is_none_or(|it| !self.listeners.contains(it));
-        self.has_unknown_name |= is_unknown;
-        if is_unknown || KEPT.contains(&key) || name == "proxy-protocol" {
+        if is_unknown {
+            self.unknown.get_or_insert(problem);
+        } else if KEPT.contains(&key) || name == "proxy-protocol" {
             self.mistake.get_or_insert(problem);
         } else {
             self.close(listener, &problem);
@@ -100,10 +101,10 @@ impl SettingsReader<'_> {
             self.settings.listeners.extract_if(.., |name, _| is_unknown(name)).collect();
         for (name, own) in unknown {
             let problem = SettingError::NoListener(name).to_string();
-            if own.clients == ClientRules::default() && own.requires_tls13 != Some(true) {
-                self.mistake.get_or_insert(problem);
-            } else {
+            if is_restricted(&own) {
                 self.close(None, &problem);
+            } else {
+                self.mistake.get_or_insert(problem);
             }
         }
         for (name, own) in self.settings.listeners.clone() {
@@ -129,34 +130,39 @@ impl SettingsReader<'_> {
         served: Option<&EdgeSettings>,
     ) -> (Option<EdgeSettings>, Option<Condition>) {
         let rejection = |message| reject(Reason::InvalidParameters, message);
+        if let Some(problem) = self.unknown.take() {
+            if has_restrictions(&self.settings) || served.is_some_and(has_restrictions) {
+                self.close(None, &problem);
+            } else {
+                self.mistake = Some(problem);
+            }
+        }
         match (self.mistake.clone(), served) {
             (None, _) => {}
-            (Some(_), Some(served)) => {
-                restore_kept(served, &mut self.settings);
-                if self.has_unknown_name {
-                    self.restore_restrictions(served);
-                }
-            }
+            (Some(_), Some(served)) => restore_kept(served, &mut self.settings),
             // The addresses of the other listeners' clients may be unknown.
             (Some(mistake), None) if self.closure.is_some() => self.close(None, &mistake),
-            (Some(mistake), None) => return (None, Some(rejection(mistake))),
+            (Some(mistake), None) => {
+                let message =
+                    format!("{mistake}; its edges take no change until that is corrected");
+                return (None, Some(rejection(message)));
+            }
         }
         let kept = self.mistake.map(|it| format!("{it}; the last valid value stays in use"));
         (Some(self.settings), self.closure.or(kept).map(rejection))
     }
+}
 
-    /// Keeps each restriction that the Gateway no longer states.
-    fn restore_restrictions(&mut self, served: &EdgeSettings) {
-        self.settings.requires_tls13 |= served.requires_tls13;
-        self.settings.clients.fill_from(&served.clients);
-        for (name, was) in
-            served.listeners.iter().filter(|it| self.listeners.contains(it.0.as_str()))
-        {
-            let own = self.settings.listeners.entry(name.clone()).or_default();
-            own.requires_tls13 = own.requires_tls13.or(was.requires_tls13);
-            own.clients.fill_from(&was.clients);
-        }
-    }
+/// Whether the Gateway itself has a restriction other than those of [`KEPT`].
+fn has_restrictions(settings: &EdgeSettings) -> bool {
+    let mut own = settings.listeners.iter().filter(|(name, _)| !name.contains('/'));
+    settings.requires_tls13
+        || settings.clients != ClientRules::default()
+        || own.any(|(_, it)| is_restricted(it))
+}
+
+fn is_restricted(listener: &ListenerSettings) -> bool {
+    listener.clients != ClientRules::default() || listener.requires_tls13 == Some(true)
 }
 
 fn restore_kept(served: &EdgeSettings, settings: &mut EdgeSettings) {

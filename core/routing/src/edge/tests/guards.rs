@@ -112,6 +112,7 @@ fn an_invalid_setting_closes_what_it_may_have_restricted() {
     for (setting, value, expected) in [
         ("allowed-clients", "192.0.2", ["403", "403"]),
         ("alowed-clients.a", "192.0.2.1", ["403", "v1"]),
+        ("alowed-clients", "192.0.2.1", ["403", "403"]),
         ("allowed-clients.typo", "192.0.2.1", ["403", "403"]),
         ("allowed-clients.b", "192.0.2", ["v1", "403"]),
         ("request-burst.b", "1", ["v1", "403"]),
@@ -136,11 +137,12 @@ fn an_invalid_setting_closes_what_it_may_have_restricted() {
 }
 
 #[test]
-fn an_unknown_name_or_an_invalid_limit_per_address_keeps_the_last_settings() {
+fn a_mistake_keeps_the_last_settings_of_a_gateway_without_client_rules() {
     for (setting, value, is_restricted) in [
         ("alowed-clients", "192.0.2.1", true),
         ("allowed-clients-http", "192.0.2.1", true),
-        ("my.note", "", true),
+        ("my.note", "", false),
+        ("note", "", false),
         ("max-connections-per-address", "many", false),
         ("requests-per-second-per-address", "-1", false),
         ("request-burst-per-address", "5", false),
@@ -148,14 +150,18 @@ fn an_unknown_name_or_an_invalid_limit_per_address_keeps_the_last_settings() {
         let mut before = Cluster::http();
         before.annotate("max-connections-per-address", "7");
         if is_restricted {
-            before.annotate("allowed-clients", "192.0.2.1");
             before.annotate("jwt.http", JWT);
         }
         let (served, mut cluster) = (before.table(), Cluster::http());
         cluster.annotate(setting, value);
         assert_eq!(cluster.compiled().table, None, "{setting}");
         cluster.inputs.served_settings.insert(served.gateway, served.settings.clone());
-        assert_eq!(cluster.table().settings, served.settings, "{setting}");
+        let settings = cluster.table().settings;
+        assert_eq!(
+            (settings.clients.is_closed, settings == served.settings),
+            (is_restricted, !is_restricted),
+            "{setting}"
+        );
     }
 }
 
@@ -175,6 +181,8 @@ fn the_summary_tells_apart_rules_that_demand_different_things() {
     let mut cluster = with_private_path();
     cluster.annotate("jwt.http", JWT);
     let summary = crate::edge::summarize(&Default::default(), [&cluster.table()].into_iter());
+    let cut = summary.clone().truncated(2_000);
+    assert_eq!((summary.is_truncated, cut.is_truncated, cut.rules.len()), (false, true, 1));
     let texts: Vec<_> =
         summary.rules.iter().map(|it| format!("{} {:?}", it.text, it.services)).collect();
     assert_eq!(
