@@ -117,7 +117,8 @@ fn ensure_key_stays_local(running: &RunningDemo, key: &KeyPair) -> anyhow::Resul
     running.rialto(&["backup", &backup])?;
     // Every component's stored state, every log, and the backup.
     let mut search = Command::new("grep");
-    search.args(["-rlF", "-e", secret, &backup]);
+    // A file that is being written may be renamed before it is opened.
+    search.args(["-rlF", "--exclude=*.new", "-e", secret, &backup]);
     let found = search.args(["data", "logs"].map(|name| running.dir.join(name))).output()?;
     ensure!(found.stdout.is_empty() && found.status.code() == Some(1), "{found:?}");
 
