@@ -35,3 +35,13 @@ pub fn prefetched<F: Future>(mut future: Pin<&mut F>) -> impl Future<Output = F:
         future.as_mut().poll(context)
     })
 }
+
+/// For a step that few calls take. Unlike `Box::pin`, it also keeps the step's code and stack frame
+/// out of the future that awaits it.
+#[cold]
+#[inline(never)]
+pub fn rarely<'a, F: Future + 'a>(
+    step: impl FnOnce() -> F,
+) -> Pin<Box<dyn Future<Output = F::Output> + 'a>> {
+    Box::pin(step())
+}

@@ -30,8 +30,11 @@ pub(crate) struct Inbound<'a> {
 }
 
 impl Inbound<'_> {
-    pub(crate) async fn run<P: CallProtocol>(self, protocol: &mut P) -> Result<P::Done, CallAbort> {
-        let Self { shared, flow, open, ref request } = self;
+    pub(crate) async fn run<P: CallProtocol>(
+        &mut self,
+        protocol: &mut P,
+    ) -> Result<P::Done, CallAbort> {
+        let Self { shared, ref mut flow, open, ref request } = *self;
         let transport = open.mode.transport();
         let token = request.and_then(|request| request.token);
         let port = open.target().1;

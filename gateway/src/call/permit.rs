@@ -9,6 +9,7 @@ use futures::FutureExt;
 use futures::future::LocalBoxFuture;
 use rialto_gateway_http::authorizer::{Approval, Decision};
 use rialto_gateway_io::clock;
+use rialto_gateway_io::prefetch::rarely;
 use rialto_routing::admission::{self, Admission, Permit, QueuedRequest, RateLimitCharge};
 use rialto_routing::authorize::Call;
 use rialto_routing::authorize::requirements::{self, AuthorizerRef};
@@ -90,7 +91,9 @@ impl AdmissionRequest<'_> {
         loop {
             flow.audit_access(call, shared);
             let now = clock::coarse();
-            let must_ask = shared.tables.with(|it| self.next_authorizer(it, flow).is_some());
+            let must_ask = shared.tables.with(|it| {
+                !it.snapshot.access.is_empty() && self.next_authorizer(it, flow).is_some()
+            });
             let admission = shared.tables.with(|it| match served_by {
                 ServedBy::Endpoint(charge) if !must_ask => {
                     admission::admit(it.view(), call, transport, charge, now)
@@ -117,7 +120,7 @@ impl AdmissionRequest<'_> {
                 Ok(_) if must_ask => {
                     let (ServedBy::Endpoint(charge) | ServedBy::Fallback(charge)) = &mut served_by;
                     *charge = RateLimitCharge::Paid;
-                    Box::pin(self.get_approval(protocol, flow, deadline)).await?;
+                    rarely(|| self.get_approval(protocol, flow, deadline)).await?;
                     has_waited = true;
                     continue;
                 }

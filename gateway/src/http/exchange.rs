@@ -23,6 +23,7 @@ use rialto_gateway_http::head::{
 };
 use rialto_gateway_http::head_reader::HeadReader;
 use rialto_gateway_http::hop::ClientConnection;
+use rialto_gateway_io::prefetch::rarely;
 use rialto_gateway_tunnel::header::StreamRefusal;
 use rialto_routing::outcome::http_status_of_grpc;
 use rialto_types::resource::route::HeaderModifier;
@@ -293,7 +294,7 @@ pub(crate) async fn run<C: ChunkSource, U: ChunkSource>(
             && is_uploading
             && progress.may_upload_on.get()
         {
-            Box::pin(finish_after_response(upload, response.status, &progress, options)).await;
+            rarely(|| finish_after_response(upload, response.status, &progress, options)).await;
         }
         result
     };
@@ -302,7 +303,7 @@ pub(crate) async fn run<C: ChunkSource, U: ChunkSource>(
         && !progress.uploaded.get()
     {
         response.keep_alive =
-            progress.is_upload_stopped.get() && Box::pin(request.discard_rest()).await;
+            progress.is_upload_stopped.get() && rarely(|| request.discard_rest()).await;
     }
 
     match &mut result {
@@ -361,7 +362,7 @@ async fn download(
         progress.response_started.set(Some((status, truncation)));
         let sides = ((source, inbox), (&mut *client, out));
         let shutdown = websocket::wait_drain_or_idle(progress, flows, options.idle_max);
-        let body_bytes = Box::pin(websocket::relay(sides, progress, shutdown)).await?;
+        let body_bytes = rarely(|| websocket::relay(sides, progress, shutdown)).await?;
         client.finish();
         return Ok(Response { status, body_bytes, ..Response::default() });
     }
@@ -464,12 +465,20 @@ async fn read_head(
         }
         progress.handle_interim_response(options.observer);
         if options.request.client_version != HttpVersion::Http10 {
-            let keep_alive = ClientConnection::KeepAlive;
-            let mut out = convert::encode_response_head(&head, Framing::None, keep_alive, options);
-            client.write(&mut out).await.map_err(|_| ExchangeError::ClientGone)?;
+            rarely(|| forward_interim(head, client, options)).await?;
         }
     }
     Err(ExchangeError::BadResponse(CodecError::TooManyInterim))
+}
+
+async fn forward_interim(
+    head: ResponseHead,
+    client: &mut impl ChunkSink,
+    options: &ExchangeOptions<'_>,
+) -> Result<(), ExchangeError> {
+    let mut out =
+        convert::encode_response_head(&head, Framing::None, ClientConnection::KeepAlive, options);
+    client.write(&mut out).await.map_err(|_| ExchangeError::ClientGone)
 }
 
 /// Reads the stream's EOF if it has already arrived. A reader that is dropped before EOF would have

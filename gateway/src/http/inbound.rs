@@ -200,7 +200,7 @@ impl InboundHttpStream<'_> {
         };
         let token = RequestToken::new(&http.shared.tokens, head, flow.time);
         let request = Some(policy::request_view(head).with_token(&token));
-        let inbound = Inbound { shared: &http.shared, flow, open, request };
+        let mut inbound = Inbound { shared: &http.shared, flow, open, request };
         let served = inbound.run(&mut serving).await;
         flow.bytes.from_client = serving.request.body_bytes();
         let is_accepted = serving.is_accepted;

@@ -26,7 +26,7 @@ pub(crate) struct LocalResponse {
     pub(crate) text: String,
     pub(crate) retry_after_s: Option<u32>,
     /// A fallback's static response, which replaces the code and text.
-    pub(crate) fallback: Option<FixedResponse>,
+    pub(crate) fallback: Option<Box<FixedResponse>>,
     /// An authorizer's response, which does so too.
     pub(crate) denial: Option<Box<Denial>>,
     /// Headers that the route adds.
@@ -63,7 +63,7 @@ impl LocalResponse {
     /// Replaces the error with a fallback's static response.
     pub(crate) fn with_fallback(self, configured: &FixedResponse) -> Self {
         let status = configured.status;
-        let fallback = Some(configured.clone());
+        let fallback = Some(Box::new(configured.clone()));
         Self { status, reason: "fallback", retry_after_s: None, fallback, ..self }
     }
 

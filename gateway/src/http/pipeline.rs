@@ -20,6 +20,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use rialto_gateway_http::error::CodecError;
 use rialto_gateway_http::head::RequestHead;
+use rialto_gateway_io::prefetch::rarely;
 use rialto_routing::admission::RateLimitCharge;
 use rialto_routing::choose::{self, HttpRequest, RouteFilters};
 use rialto_routing::failure::retry::{Retries, RetryKind};
@@ -243,16 +244,7 @@ impl<'a> Request<'a> {
     ) -> Outcome {
         let Self { http, first, .. } = *self;
         let checked = http.shared.tables.snapshots.count();
-        let mut step = first.map_or(Ok(()), |stage| stage.on_request(self, flow));
-        if step.is_ok() && !self.providers.is_empty() {
-            step = Box::pin(self.verify_token(flow)).await;
-        }
-        if step.is_ok() && (self.authorization.is_some() || self.body_bytes_max.is_some()) {
-            step = Box::pin(self.pass_guards(flow, io)).await;
-        }
-        if let Err(abort) =
-            step.and_then(|()| stages(None).try_for_each(|it| it.on_request(self, flow)))
-        {
+        if let Err(abort) = self.pass_stages(flow, io).await {
             return self.end(Err(abort), flow, None);
         }
         let request = &*self;
@@ -272,6 +264,23 @@ impl<'a> Request<'a> {
         self.end(outcome, flow, io.request.buffered_body())
     }
 
+    async fn pass_stages<R: ChunkSource, W: ChunkSink>(
+        &mut self,
+        flow: &mut FlowInfo,
+        io: &mut RequestIo<'_, '_, '_, R, W>,
+    ) -> Step {
+        if let Some(first) = self.first {
+            first.on_request(self, flow)?;
+        }
+        if !self.providers.is_empty() {
+            rarely(|| self.verify_token(flow)).await?;
+        }
+        if self.authorization.is_some() || self.body_bytes_max.is_some() {
+            rarely(|| self.pass_guards(flow, io)).await?;
+        }
+        stages(None).try_for_each(|stage| stage.on_request(self, flow))
+    }
+
     /// Sends the request through the outbound loop, and to the fallback if the service is
     /// unavailable.
     async fn send<R: ChunkSource, W: ChunkSink>(
@@ -279,11 +288,11 @@ impl<'a> Request<'a> {
         flow: &mut FlowInfo,
         io: &mut RequestIo<'_, '_, '_, R, W>,
     ) -> Outcome {
-        let Self { http, tables, downstream, head, route, .. } = *self;
-        let request = http_request(self.matched, &self.matched_headers);
+        let Self { http, tables, ref downstream, head, route, .. } = *self;
+        let request = || http_request(self.matched, &self.matched_headers);
         let draw = rand::random();
         // Boxed, because few routes have sessions.
-        let session = route.and_then(|it| it.session(&request, identity::now(), draw));
+        let session = route.and_then(|it| it.session(&request(), identity::now(), draw));
         let session = session.map(|it| Box::new(it.with_scheme(downstream.listener.unzip().0)));
         let mut options = RequestOptions::new(head, http.limits.get());
         options.keep_alive &= !http.shared.flows.is_draining();
@@ -294,17 +303,17 @@ impl<'a> Request<'a> {
             service: downstream.service,
             endpoint: downstream.endpoint,
             port: downstream.port,
-            flow: choose::FlowKind::Http(request),
+            flow: choose::FlowKind::Http(request()),
             caller: downstream.address,
             draw: session.as_ref().map_or(draw, |session| session.draw()),
         };
         let token = RequestToken::new(&http.shared.tokens, head, flow.time);
-        let view = policy::request_view(head).with_token(&token);
+        let view = || policy::request_view(head).with_token(&token);
         let mut outbound = Outbound {
             shared: &http.shared,
             flow: &mut *flow,
             query,
-            request: Some(view),
+            request: Some(view()),
             routed_by: Some(tables),
             timeout: head.grpc_timeout().into_iter().chain(self.timeout).min(),
             retries: Retries::new(self.retry_kind(), draw),
@@ -325,7 +334,7 @@ impl<'a> Request<'a> {
             && self.side.is_none()
             && let Err(RequestAbort::Local(error)) = outcome
         {
-            outcome = Box::pin(sending.fall_back(error, view, rate_charge, flow)).await;
+            outcome = rarely(|| sending.fall_back(error, view(), rate_charge, flow)).await;
         }
         io.request.consume_unread().await;
         outcome

@@ -43,6 +43,9 @@ pub(super) fn with_identity(
     operation: Operation<'_>,
 ) -> Option<Box<RequestHead>> {
     shared.tables.with(|tables| {
+        if tables.snapshot.access.is_empty() {
+            return None;
+        }
         let services = || operation.services();
         let entries = || services().filter_map(|it| authorize::entry(&tables.snapshot, it));
         entries().find(|it| {

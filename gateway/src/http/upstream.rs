@@ -13,6 +13,7 @@ use std::time::Duration;
 use rialto_gateway_http::head::RequestHead;
 use rialto_gateway_io::clock;
 use rialto_gateway_io::memory::MemoryBudget;
+use rialto_gateway_io::prefetch::rarely;
 use rialto_gateway_io::scratch::ScratchBuffer;
 use rialto_routing::authorize::CallerInfo;
 use rialto_routing::detect::DownstreamProtocol;
@@ -110,7 +111,9 @@ impl UpstreamPool {
         };
         match pooled {
             Some(transport) => Ok(UpstreamConnection { transport, key, tls, is_reused: true }),
-            None => Box::pin(self.join_or_connect(key, tls, protocol, connect_time_max)).await,
+            None => {
+                rarely(move || self.join_or_connect(key, tls, protocol, connect_time_max)).await
+            }
         }
     }
 
@@ -259,10 +262,11 @@ pub(crate) async fn serve<C: ChunkSource>(
         if !is_reused {
             return Err(failure);
         }
-        connection =
-            Box::pin(pool.connect_new(key, tls, protocol, options.request.limits.connect_timeout))
-                .await
-                .map_err(|_| failure)?;
+        connection = rarely(move || {
+            pool.connect_new(key, tls, protocol, options.request.limits.connect_timeout)
+        })
+        .await
+        .map_err(|_| failure)?;
     }
 }
 

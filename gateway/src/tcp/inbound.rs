@@ -25,7 +25,7 @@ pub(crate) async fn serve(
     let mut flow = FlowInfo::inbound(caller, &open);
     let bytes = RelayBytes::default();
     let mut stream = InboundTcp { shared, send, recv, endpoint: None, bytes: &bytes };
-    let inbound = Inbound { shared, flow: &mut flow, open: &open, request: None };
+    let mut inbound = Inbound { shared, flow: &mut flow, open: &open, request: None };
     match inbound.run(&mut stream).await {
         Ok(relayed) => {
             super::record_relay_result(&mut flow, relayed, bytes.other_closed_after_reply.get())

@@ -29,7 +29,7 @@ pub(crate) async fn serve(
     let mut flow = FlowInfo::inbound(caller, &open);
     let unaccepted = Some((send, recv));
     let mut peer = InboundUdp { shared, unaccepted, stream: None, state: UdpFlowState::new() };
-    let inbound = Inbound { shared, flow: &mut flow, open: &open, request: None };
+    let mut inbound = Inbound { shared, flow: &mut flow, open: &open, request: None };
     match inbound.run(&mut peer).await {
         Ok(()) => peer.stream.into_iter().for_each(UdpTunnelStream::finish),
         // Dropping an accepted stream resets it, and the source gateway chooses again.

@@ -8,6 +8,7 @@ use bytes::Buf as _;
 use rialto_gateway_http::chunks::Chunks;
 use rialto_gateway_http::error::CodecError;
 use rialto_gateway_http::head::RequestHead;
+use rialto_gateway_io::prefetch::rarely;
 use tokio::time::timeout;
 
 use super::convert::encode_request_head;
@@ -109,7 +110,7 @@ async fn after_body<C: ChunkSource>(
     // Bytes after the head belong to the next request, unless the service upgrades.
     progress.wait_for(&progress.upgraded).await;
     request.is_upgraded = true;
-    Box::pin(upload_upgraded(request, sink, progress)).await
+    rarely(|| upload_upgraded(request, sink, progress)).await
 }
 
 /// Writes to the upstream. While the write is blocked, the upload does not read and cannot notice

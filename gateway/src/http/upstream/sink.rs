@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use rialto_gateway_http::chunks::Chunks;
+use rialto_gateway_io::prefetch::rarely;
 use rialto_gateway_io::socket::tls::SocketTls;
 use rialto_gateway_io::socket::{AckTimer, TcpStats, set_incomplete};
 use socket2::SockRef;
@@ -78,7 +79,7 @@ impl ChunkSink for EndpointSink<'_> {
     async fn write(&mut self, chunks: &mut Chunks) -> io::Result<()> {
         match self.send(chunks).now_or_never() {
             Some(written) => written,
-            None => self.write_blocked(chunks).await,
+            None => rarely(|| self.write_blocked(chunks)).await,
         }
     }
 
