@@ -218,6 +218,8 @@ impl Aggregator {
             udp_ports: endpoint.udp_ports.clone(),
             health: self.health_of(name, service, endpoint),
             hostname: endpoint.hostname.clone(),
+            zone: endpoint.zone.clone(),
+            weight: endpoint.weight,
         };
         let endpoints: Arc<[LocalEndpoint]> = service.endpoints.iter().map(endpoint).collect();
         if let Some(cached) = cached.filter(|cached| cached.endpoints == endpoints) {

@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
+use std::num::NonZeroU16;
 use std::sync::Arc;
 use std::time::Duration;
 
 use rialto_types::backend_tls::{EndpointTls, TlsTable};
 use rialto_types::edge::CertificateFiles;
-use rialto_types::id::{InstanceId, Namespace, ResourceName, ServiceName};
+use rialto_types::id::{InstanceId, Namespace, ResourceName, ServiceName, ZoneName};
 use rialto_types::local::LocalCaller;
 use rialto_types::report::{ReportedExport, VirtualIps};
 use rialto_types::resource::service::{AppProtocol, ServiceOrigin, ServicePort};
@@ -114,6 +115,9 @@ pub struct RegistryEndpoint {
     pub udp_ports: BTreeMap<u16, u16>,
     /// Whether its source says that it must get no calls, whatever its health check finds.
     pub is_down: bool,
+    pub zone: Option<ZoneName>,
+    /// Its share of the calls, relative to the service's other endpoints; 1 by default.
+    pub weight: Option<NonZeroU16>,
 }
 
 /// Stands for one endpoint at each address that a name resolves to.

@@ -113,8 +113,15 @@ impl<'a> Merger<'a> {
         }
         let endpoints = targets.into_iter().map(|((address, target), is_down)| {
             let (ports, udp_ports) = Default::default();
-            let mut endpoint =
-                RegistryEndpoint { address, hostname: None, ports, udp_ports, is_down };
+            let mut endpoint = RegistryEndpoint {
+                address,
+                hostname: None,
+                ports,
+                udp_ports,
+                is_down,
+                zone: None,
+                weight: None,
+            };
             set_target(&mut endpoint, &port, target);
             endpoint
         });

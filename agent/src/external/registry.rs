@@ -150,6 +150,8 @@ impl ExternalServer {
             hostname: None,
             ports: tcp.clone(),
             udp_ports: udp.clone(),
+            zone: None,
+            weight: None,
         });
         let first_tcp =
             self.spec.ports.iter().find(|it| it.app_protocol.transport() == Transport::Tcp);

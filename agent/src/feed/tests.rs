@@ -91,6 +91,8 @@ fn table(revision: u64, endpoints: u8) -> Arc<LocalTable> {
         health: EndpointHealth::Unknown,
         udp_ports: BTreeMap::new(),
         hostname: None,
+        zone: None,
+        weight: None,
     };
     let endpoints = (0..endpoints).map(endpoint).collect();
     Arc::new(LocalTable {

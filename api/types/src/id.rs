@@ -155,6 +155,16 @@ text_id!(
     InstanceId, "instance id", LABEL, is_label, LABEL_PATTERN
 );
 text_id!(
+    /// An availability zone, as in the label `topology.kubernetes.io/zone`.
+    ZoneName,
+    "zone",
+    "1 to 63 letters, digits, dots, dashes or underscores",
+    |text| {
+        (1..=63).contains(&text.len())
+            && text.bytes().all(|b| b.is_ascii_alphanumeric() || matches!(b, b'.' | b'-' | b'_'))
+    }
+);
+text_id!(
     /// A SPIFFE trust domain (SPIFFE ID specification, section 2.1).
     TrustDomain,
     "trust domain",

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
+use std::num::NonZeroU16;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -10,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::backend_tls::TlsTable;
 use crate::edge::is_default;
 use crate::format::Format;
-use crate::id::{AccountName, ClusterName, Namespace, ResourceName, ServiceName};
+use crate::id::{AccountName, ClusterName, Namespace, ResourceName, ServiceName, ZoneName};
 use crate::resource::service::Transport;
 use crate::usage::EndpointUsage;
 
@@ -72,11 +73,28 @@ impl LocalTable {
         table
     }
 
+    fn has_placement(&self) -> bool {
+        self.services.values().any(|all| all.iter().any(LocalEndpoint::has_placement))
+    }
+
+    fn without_placement(&self) -> Self {
+        let mut table = self.clone();
+        let placed =
+            table.services.values_mut().filter(|all| all.iter().any(LocalEndpoint::has_placement));
+        for endpoint in placed.flat_map(Arc::make_mut) {
+            (endpoint.zone, endpoint.weight) = (None, None);
+        }
+        table
+    }
+
     /// Converts the table for an older gateway, to which callers it cannot represent are unknown.
     #[must_use]
     pub fn for_reader(self: Arc<Self>, reader: Format) -> Arc<Self> {
         if reader < Format::NINTH && !is_default(&self.tls) {
             return Arc::new(self.without_tls()).for_reader(reader);
+        }
+        if reader < Format::NINTH && self.has_placement() {
+            return Arc::new(self.without_placement()).for_reader(reader);
         }
         if reader < Format::SEVENTH && !self.usage.is_empty() {
             return Arc::new(self.without_usage()).for_reader(reader);
@@ -166,9 +184,18 @@ pub struct LocalEndpoint {
     pub health: EndpointHealth,
     #[serde(default)]
     pub hostname: Option<ResourceName>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub zone: Option<ZoneName>,
+    /// Its share of the calls, relative to the service's other endpoints; 1 by default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub weight: Option<NonZeroU16>,
 }
 
 impl LocalEndpoint {
+    fn has_placement(&self) -> bool {
+        self.zone.is_some() || self.weight.is_some()
+    }
+
     /// Where a service port is reached on this endpoint.
     pub fn target(&self, transport: Transport, port: u16) -> Option<SocketAddr> {
         let ports = match transport {

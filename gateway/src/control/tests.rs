@@ -334,6 +334,8 @@ fn table(cluster: ClusterName, origin: SocketAddr) -> LocalTable {
         udp_ports: Default::default(),
         health: EndpointHealth::Healthy,
         hostname: None,
+        zone: None,
+        weight: None,
     };
     LocalTable {
         tls: Default::default(),

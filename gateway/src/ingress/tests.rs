@@ -151,6 +151,8 @@ fn endpoints_at_the_gateways_own_listeners_are_loops() {
             udp_ports: BTreeMap::new(),
             health: Default::default(),
             hostname: None,
+            zone: None,
+            weight: None,
         });
         let found = own.find_loops([(&name, &endpoints[..])].into_iter());
         let found: Vec<_> = found.values().flatten().map(|it| it.1).collect();

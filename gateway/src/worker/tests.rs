@@ -847,6 +847,8 @@ impl World {
             udp_ports: BTreeMap::from([(PORT, address.port())]),
             health: if self.is_healthy { Healthy } else { Unhealthy },
             hostname: None,
+            zone: None,
+            weight: None,
         };
         let endpoints = self.endpoints.get(cluster).into_iter().flatten().map(endpoint);
         table.services.insert(service(), endpoints.collect());

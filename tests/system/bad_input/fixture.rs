@@ -204,6 +204,8 @@ impl LocalService {
             udp_ports: BTreeMap::new(),
             health: EndpointHealth::Healthy,
             hostname: None,
+            zone: None,
+            weight: None,
         }
     }
 }

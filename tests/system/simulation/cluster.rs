@@ -144,6 +144,8 @@ impl Cluster {
                 hostname: None,
                 ports: BTreeMap::from([(80, 80)]),
                 udp_ports: BTreeMap::new(),
+                zone: None,
+                weight: None,
             }],
             check: None,
             options: Default::default(),

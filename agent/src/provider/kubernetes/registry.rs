@@ -359,6 +359,8 @@ fn collect_endpoints(
                 hostname: hostname.and_then(|hostname| hostname.parse().ok()),
                 ports: BTreeMap::new(),
                 udp_ports: BTreeMap::new(),
+                zone: None,
+                weight: None,
             });
             endpoint.ports.extend(&targets);
             endpoint.udp_ports.extend(&udp_targets);

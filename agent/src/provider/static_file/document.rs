@@ -14,7 +14,7 @@
 //!   - {name: http, port: 9080, targetPort: 8080, protocol: http}   # tcp, http2, auto, udp
 //!   check: {type: http, path: /healthz, interval: 2s, timeout: 1s}
 //!   endpoints:
-//!   - {address: 10.0.0.5}
+//!   - {address: 10.0.0.5, zone: eu-west-1a, weight: 2}
 //!   - {address: 10.0.0.6, hostname: details-1, ports: {9080: 8081}}
 //!   - {host: details.example.com}            # each of its addresses
 //!   - {srv: _details._tcp.example.com}       # each target, with its port
@@ -36,7 +36,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rialto_types::duration;
-use rialto_types::id::{AccountName, Namespace, PortName, ResourceName, ServiceName};
+use rialto_types::id::{AccountName, Namespace, PortName, ResourceName, ServiceName, ZoneName};
 use rialto_types::local::LocalCaller;
 use rialto_types::resource::service::{AppProtocol, Transport};
 use rialto_types::resource::stateful::ExportOptions;
@@ -133,6 +133,8 @@ struct EndpointItem {
     host: Option<Spanned<String>>,
     srv: Option<Spanned<String>>,
     hostname: Option<Spanned<ResourceName>>,
+    zone: Option<ZoneName>,
+    weight: Option<NonZeroU16>,
     /// Target port overrides by service port.
     ports: Option<Spanned<BTreeMap<NonZeroU16, NonZeroU16>>>,
 }
@@ -215,7 +217,10 @@ fn deserialize(place: &str, text: &str) -> Result<RegistryFile, RegistryError> {
     parsed.map_err(|error| {
         let position = error.location().map(|at| (at.line(), at.column()));
         let message = error.render_with_formatter(&serde_saphyr::UserMessageFormatter);
-        let message = reword(message.split(" at line ").next().unwrap_or_default().trim());
+        let mut message = reword(message.split(" at line ").next().unwrap_or_default().trim());
+        if field.ends_with("].weight") {
+            message = "expected a weight, 1 to 65535".into();
+        }
         RegistryError { location: place.to_owned(), position, field, message }
     })
 }
@@ -481,7 +486,8 @@ impl RegistryValidator<'_> {
             }
         }
         let hostname = item.hostname.as_ref().map(|hostname| hostname.value.clone());
-        RegistryEndpoint { address, hostname, ports: tcp, udp_ports: udp, is_down: false }
+        let (zone, weight, is_down) = (item.zone.clone(), item.weight, false);
+        RegistryEndpoint { address, hostname, ports: tcp, udp_ports: udp, is_down, zone, weight }
     }
 
     fn convert_check(

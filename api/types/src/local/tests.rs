@@ -12,6 +12,8 @@ fn endpoint() -> impl Strategy<Value = LocalEndpoint> {
         udp_ports: BTreeMap::from([(53, 5_300 + port)]),
         health: if is_healthy { EndpointHealth::Healthy } else { EndpointHealth::Unknown },
         hostname: None,
+        zone: None,
+        weight: None,
     })
 }
 

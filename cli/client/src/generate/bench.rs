@@ -252,6 +252,8 @@ fn local_table(arguments: &Arguments) -> LocalTable {
         udp_ports: [(arguments.port.get(), upstream.port())].into(),
         health: EndpointHealth::Healthy,
         hostname: None,
+        zone: None,
+        weight: None,
     };
     let services = match arguments.side {
         BenchSide::Near => BTreeMap::new(),

@@ -127,7 +127,15 @@ impl<'a> Scenario<'a> {
             let health =
                 if number < healthy { EndpointHealth::Healthy } else { EndpointHealth::Unhealthy };
             let address = Ipv4Addr::from(number).into();
-            LocalEndpoint { address, ports, udp_ports, health, hostname: None }
+            LocalEndpoint {
+                address,
+                ports,
+                udp_ports,
+                health,
+                hostname: None,
+                zone: None,
+                weight: None,
+            }
         };
         let endpoints: Arc<[LocalEndpoint]> = (0..total).map(endpoint).collect();
         LocalTable {

@@ -203,7 +203,8 @@ impl World {
         let hostname = words.option("host").map(parse);
         let stored = self.table.services.entry(service).or_default();
         let others = stored.iter().filter(|endpoint| endpoint.address != address).cloned();
-        let own = LocalEndpoint { address, ports, udp_ports, health, hostname };
+        let own =
+            LocalEndpoint { address, ports, udp_ports, health, hostname, zone: None, weight: None };
         let mut endpoints: Vec<LocalEndpoint> = others.chain([own]).collect();
         endpoints.sort();
         *stored = endpoints.into();

@@ -41,6 +41,8 @@ impl World {
                     udp_ports: BTreeMap::new(),
                     health: EndpointHealth::Healthy,
                     hostname: None,
+                    zone: None,
+                    weight: None,
                 };
                 local.services.insert(shadow(), vec![endpoint].into());
             }

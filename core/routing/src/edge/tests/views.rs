@@ -57,6 +57,8 @@ fn explain_path(snapshot: &Snapshot, port: u16, path: &str) -> Explanation {
         udp_ports: BTreeMap::new(),
         health: EndpointHealth::Healthy,
         hostname: None,
+        zone: None,
+        weight: None,
     };
     let table = LocalTable {
         tls: Default::default(),
