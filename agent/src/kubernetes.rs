@@ -1,9 +1,9 @@
-//! The agent's access to the Kubernetes API. Kubernetes types stay within this directory and
-//! `provider/kubernetes`.
+//! The agent's access to the Kubernetes API. Kubernetes types stay within this directory.
 //!
 //! - [`api`]: requests, watches and errors
 //! - [`object`]: the object types, trimmed to the fields in use
 //! - `reflector`: lists and watches one kind; `condition`: builds status conditions
+//! - [`provider`]: builds the registry from Services, EndpointSlices and pods
 //! - [`import`]: the Services through which pods reach other clusters' exports
 //! - [`cluster_local`]: leads a Service's ordinary name to other clusters
 //! - [`identity`]: stores the agent's identity in a Secret
@@ -31,6 +31,7 @@ pub mod mcs;
 pub(crate) mod network_policy;
 pub mod object;
 mod owner;
+pub mod provider;
 pub(crate) mod reflector;
 pub mod review;
 pub mod statements;

@@ -1,7 +1,7 @@
 //! The agent, one per cluster or VM fleet. It reads the local service registry, reports to the
 //! control plane, and serves the local table to gateways and DNS proxies.
 //!
-//! - [`provider`]: service discovery from a static file or Kubernetes
+//! - [`provider`]: the registry model and the registry file
 //! - [`discovery`]: a fleet's further sources, such as Consul, and publishing into them
 //! - [`kubernetes`]: the API client and controllers for the agent's own cluster
 //! - [`check`]: active health checks
@@ -19,10 +19,8 @@ pub mod aggregate;
 pub mod check;
 pub mod config;
 mod control;
-pub mod discovery;
 mod documents;
 pub mod edge;
-mod events;
 pub mod external;
 pub mod feed;
 pub mod gateways;
@@ -30,9 +28,9 @@ pub mod kubernetes;
 mod limits;
 pub mod link;
 pub mod metrics;
-pub mod provider;
 pub mod refused_exports;
-pub mod resolver;
 
 pub use config::Config;
 pub use control::{check_files, run};
+use rialto_discovery::events;
+pub use rialto_discovery::{self as discovery, provider, resolver};

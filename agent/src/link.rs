@@ -15,6 +15,7 @@
 use std::convert::Infallible;
 use std::sync::Arc;
 
+pub use rialto_discovery::link::LinkStatus;
 use rialto_types::error::Problem;
 use rialto_types::finding::{DiagnosticsReport, Finding, FindingLevel};
 use rialto_types::format::Format;
@@ -107,20 +108,6 @@ impl FindingSources {
         }
         all
     }
-}
-
-/// The session's status, for `/readyz`, metrics and logs.
-#[derive(Debug, Clone, Default, PartialEq)]
-pub struct LinkStatus {
-    pub connected: bool,
-    /// The revision of the last committed report.
-    pub committed: Option<u64>,
-    /// Why the last report was refused, or the last session ended.
-    pub problem: Option<String>,
-    /// Why the latest report was rejected, if a retry cannot help.
-    pub refusal: Option<String>,
-    /// The format that the control plane stores.
-    pub agreed: Format,
 }
 
 /// Keeps a session open forever, reconnecting with backoff.

@@ -13,8 +13,8 @@ use tokio::task::JoinSet;
 
 use super::{Joined, spawn};
 use crate::config::{Config, RegistrySource};
+use crate::discovery::fleet::FleetProvider;
 use crate::discovery::names::NameWatcher;
-use crate::discovery::provider::FleetProvider;
 use crate::discovery::publish::{PublishRules, Publisher};
 use crate::discovery::registration::registrar::Registrar;
 use crate::discovery::registration::server;

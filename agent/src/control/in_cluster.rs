@@ -39,6 +39,7 @@ use crate::kubernetes::import::{ServiceController, SnapshotForwarder};
 use crate::kubernetes::lease::Election;
 use crate::kubernetes::mcs::{self, Exports};
 use crate::kubernetes::network_policy::NetworkPolicyController;
+use crate::kubernetes::provider::AgentContext;
 use crate::kubernetes::review::TokenReviewer;
 use crate::kubernetes::statements::gateway_routes::{GatewayRouteStatuses, GatewayRoutes};
 use crate::kubernetes::statements::{StatementReader, StatusWriter};
@@ -46,7 +47,6 @@ use crate::kubernetes::successor::wait_for_successor;
 use crate::kubernetes::tunnel_ports;
 use crate::kubernetes::usage::MetricsPoller;
 use crate::limits;
-use crate::provider::kubernetes::AgentContext;
 use crate::refused_exports::RefusedExports;
 
 /// The agent's Kubernetes client, configuration and shared state.

@@ -81,7 +81,7 @@ fn the_guide_mentions_no_removed_metric() {
     let sources = [
         "bridge/src/metrics.rs",
         "agent/src/metrics.rs",
-        "agent/src/discovery/metrics.rs",
+        "agent/discovery/src/metrics.rs",
         "gateway/src/edge.rs",
         "gateway/src/edge/certificates.rs",
         "gateway/io/src/memory.rs",

@@ -19,7 +19,7 @@ type Names = &'static [&'static str];
 const CORE: &[&str] = &["core/transport", "core/routing", "core/control", "core/insight"];
 /// What gateways and DNS proxies are built on: neither the replicated state nor the REST API.
 const DATA_PLANE: &[&str] = &["core/transport", "core/routing", "api/wire"];
-const SERVERS: &[&str] = &["bridge", "agent", "dns", "gateway", "demo"];
+const SERVERS: &[&str] = &["bridge", "agent", "agent/discovery", "dns", "gateway", "demo"];
 const GATEWAY_PARTS: &[&str] = &["gateway/io", "gateway/http", "gateway/http3", "gateway/tunnel"];
 const APIS: &[&str] = &["api/wire", "api/rest"];
 
@@ -44,7 +44,12 @@ const PACKAGES: &[(&str, &[Names], Names)] = &[
     ("gateway/tunnel", &[DATA_PLANE, &["gateway/io"]], &["raft", "kube", "hickory"]),
     ("gateway", &[DATA_PLANE, GATEWAY_PARTS], &["raft", "kube", "hickory"]),
     ("dns", &[DATA_PLANE], &["raft", "quinn", "kube"]),
-    ("agent", &[DATA_PLANE, &["core/control"]], &["raft", "quinn", "hickory-server"]),
+    ("agent/discovery", &[&["api/wire"]], &["raft", "quinn", "kube"]),
+    (
+        "agent",
+        &[DATA_PLANE, &["core/control", "agent/discovery"]],
+        &["raft", "quinn", "hickory-server"],
+    ),
     ("bridge", &[CORE, APIS], &["kube", "quinn", "hickory"]),
     ("demo", &[CORE, APIS, SERVERS], &[]),
     ("cli/client", &[CORE, APIS], &["raft", "quinn", "hickory"]),

@@ -45,7 +45,7 @@ pub(super) const GRPC: &[&str] = &[
 /// Files that read or write YAML, the user-facing format.
 pub(super) const YAML: &[&str] = &[
     "agent/src/edge/files/document",
-    "agent/src/provider/static_file",
+    "agent/discovery/src/provider/static_file",
     "agent/src/config",
     "api/rest/src/diff",
     "cli/",
@@ -53,5 +53,4 @@ pub(super) const YAML: &[&str] = &[
 ];
 
 /// Where system calls are made.
-pub(super) const SYSTEM: &[&str] =
-    &["gateway/", "agent/src/", "dns/src/listen", "cli/", "demo/src/"];
+pub(super) const SYSTEM: &[&str] = &["gateway/", "agent/", "dns/src/listen", "cli/", "demo/src/"];
