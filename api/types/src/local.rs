@@ -15,6 +15,10 @@ use crate::id::{AccountName, ClusterName, Namespace, ResourceName, ServiceName, 
 use crate::resource::service::Transport;
 use crate::usage::EndpointUsage;
 
+mod fleet;
+
+pub use fleet::{EndpointProxy, FleetAccess};
+
 /// The local cluster's endpoints and callers. Unchanged entries are shared with the previous table.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -32,6 +36,8 @@ pub struct LocalTable {
     pub usage: BTreeMap<ServiceName, EndpointUsage>,
     #[serde(default, skip_serializing_if = "is_default")]
     pub tls: Arc<TlsTable>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub fleet: Arc<FleetAccess>,
 }
 
 /// The delta between two tables of the same epoch.
@@ -48,6 +54,8 @@ pub struct LocalChange {
     /// The new one, if it has changed.
     #[serde(default, skip_serializing_if = "is_default")]
     pub tls: Option<Arc<TlsTable>>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub fleet: Option<Arc<FleetAccess>>,
 }
 
 impl LocalTable {
@@ -60,6 +68,18 @@ impl LocalTable {
     #[must_use]
     pub fn without_usage(&self) -> Self {
         Self { usage: BTreeMap::new(), ..self.clone() }
+    }
+
+    /// An older gateway would dial a proxied endpoint directly.
+    fn without_fleet(&self) -> Self {
+        let mut table = Self { fleet: Arc::default(), ..self.clone() };
+        for (service, proxied) in &self.fleet.proxied {
+            let Some(endpoints) = table.services.get_mut(service) else { continue };
+            let is_direct =
+                |it: &&LocalEndpoint| !it.targets().any(|(_, at)| proxied.contains_key(&at));
+            *endpoints = endpoints.iter().filter(is_direct).cloned().collect();
+        }
+        table
     }
 
     /// A gateway without TLS to endpoints gets no port that a policy on its ServiceImport encrypts.
@@ -96,6 +116,9 @@ impl LocalTable {
         if reader < Format::NINTH && self.has_placement() {
             return Arc::new(self.without_placement()).for_reader(reader);
         }
+        if reader < Format::NINTH && !is_default(&self.fleet) {
+            return Arc::new(self.without_fleet()).for_reader(reader);
+        }
         if reader < Format::SEVENTH && !self.usage.is_empty() {
             return Arc::new(self.without_usage()).for_reader(reader);
         }
@@ -126,6 +149,7 @@ impl LocalChange {
             },
             usage: differences(&before.usage, &after.usage),
             tls: (before.tls != after.tls).then(|| after.tls.clone()),
+            fleet: (before.fleet != after.fleet).then(|| after.fleet.clone()),
         }
     }
 
@@ -138,6 +162,7 @@ impl LocalChange {
         }
         apply_delta(&mut after.usage, self.usage);
         after.tls = self.tls.unwrap_or(after.tls);
+        after.fleet = self.fleet.unwrap_or(after.fleet);
         after
     }
 }
