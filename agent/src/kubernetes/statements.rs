@@ -1,7 +1,7 @@
 //! Reads the cluster's routes and policies as statements, and writes back what became of them.
 //!
 //! ```text
-//! watch × 8 ─▶ convert ─▶ cache ─┬─▶ statements ─▶ link ─▶ control plane
+//! watches ───▶ convert ─▶ cache ─┬─▶ statements ─▶ link ─▶ control plane
 //!                                ├─▶ objects ─▶ StatusWriter ◀─ statuses ─┘
 //!                                └─▶ routes of Gateways ─▶ edge ─▶ statuses ─▶ StatusWriter
 //! ```
@@ -113,7 +113,7 @@ fn collection(kind: Kind, has_edges: bool) -> Collection<LiveObject> {
         may_be_missing: true,
         // Older charts grant nothing for these kinds, and have no edges. To edges, a forbidden kind
         // that counted as missing would look like an empty list of routes.
-        may_be_forbidden: !has_edges,
+        may_be_forbidden: !has_edges || !kind.is_namespaced(),
         identify: LiveObject::identify,
     }
 }

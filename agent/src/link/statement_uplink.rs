@@ -14,12 +14,12 @@ use rialto_types::format::Format;
 use rialto_types::map::Map;
 use rialto_types::object::{Key, Kind};
 use rialto_types::resource::statement::{
-    ClusterStatements, Statement, StatementStatus, StatementVerdict,
+    ClusterStatements, Statement, StatementStatus, StatementVerdict, first_format,
 };
 
 use crate::limits;
 
-const UPGRADE_UNFINISHED: &str = "the control plane takes no objects from clusters until it is \
+const UPGRADE_UNFINISHED: &str = "the control plane takes no such object from clusters until it is \
      upgraded: upgrade its nodes, then run `rialto upgrade finish`";
 
 /// Tracks which statements the control plane has.
@@ -93,6 +93,8 @@ impl StatementUplink {
             self.statuses = current.statements.iter().map(refused).collect();
             return StatementAction::Nothing;
         }
+        let storable = (format < Format::CURRENT).then(|| self.refuse_newer_kinds(current, format));
+        let current = storable.as_ref().unwrap_or(current);
         if let Some(since) = self.session.in_flight {
             let is_late = now.duration_since(since) > limits::STATEMENTS_TIMEOUT;
             return if is_late { StatementAction::TimedOut } else { StatementAction::Nothing };
@@ -109,6 +111,23 @@ impl StatementUplink {
         }
         self.session.in_flight = Some(now);
         StatementAction::Send(batch)
+    }
+
+    /// Returns the statements that the control plane can store, and gives the others a status.
+    fn refuse_newer_kinds(
+        &mut self,
+        current: &ClusterStatements,
+        format: Format,
+    ) -> ClusterStatements {
+        let is_stored = |kind: Kind| first_format(kind) <= format;
+        self.statuses = self.statuses.filtered(|key, _| is_stored(key.kind));
+        let mut storable = current.clone();
+        storable.listed.retain(|kind| is_stored(*kind));
+        for (key, statement) in current.statements.iter().filter(|(key, _)| !is_stored(key.kind)) {
+            self.statuses.insert(key.clone(), refusal(statement));
+            storable.statements.remove(key);
+        }
+        storable
     }
 
     /// Makes due again what a status contradicts. That happens if a command of an earlier session

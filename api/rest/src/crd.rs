@@ -1,4 +1,4 @@
-//! The Kubernetes CustomResourceDefinitions of the policy kinds, derived from the spec types.
+//! The Kubernetes CustomResourceDefinitions of Rialto's kinds, derived from the spec types.
 //!
 //! They reject the common mistakes at admission. The agent validates each object completely, as the
 //! REST API does, and reports the rest in conditions.
@@ -17,10 +17,10 @@ use structural::to_structural;
 
 const KEEP_UNKNOWN_FIELDS: &str = "x-kubernetes-preserve-unknown-fields";
 
-/// One definition for each policy kind that a cluster can state.
+/// One definition for each kind that a cluster can state, except Gateway API's routes.
 pub fn definitions() -> Vec<Value> {
-    let is_policy = |kind: &Kind| kind.category() == Category::Policy;
-    STATED_KINDS.into_iter().filter(is_policy).map(definition).collect()
+    let is_own = |kind: &Kind| kind.category() != Category::Route;
+    STATED_KINDS.into_iter().filter(is_own).map(definition).collect()
 }
 
 fn definition(kind: Kind) -> Value {
@@ -28,6 +28,8 @@ fn definition(kind: Kind) -> Value {
     // `rap` for AccessPolicy: shorter names are taken by Istio and others.
     let initials = kind.as_str().chars().filter(char::is_ascii_uppercase);
     let short_name = format!("r{}", initials.collect::<String>().to_lowercase());
+    // `kubectl get rialto` must work for a user who may read only one namespace.
+    let categories = if kind.is_namespaced() { ["rialto"] } else { ["rialto-names"] };
     json!({
         "apiVersion": "apiextensions.k8s.io/v1",
         "kind": "CustomResourceDefinition",
@@ -42,14 +44,14 @@ fn definition(kind: Kind) -> Value {
         },
         "spec": {
             "group": group,
-            "scope": "Namespaced",
+            "scope": if kind.is_namespaced() { "Namespaced" } else { "Cluster" },
             "names": {
                 "kind": kind.as_str(),
                 "listKind": format!("{kind}List"),
                 "plural": kind.plural(),
                 "singular": kind.as_str().to_lowercase(),
                 "shortNames": [short_name],
-                "categories": ["rialto"],
+                "categories": categories,
             },
             "versions": [{
                 "name": version,
@@ -66,7 +68,13 @@ fn definition(kind: Kind) -> Value {
 fn columns(kind: Kind) -> Vec<Value> {
     let column = |name: &str, path: &str| json!({"name": name, "type": "string", "jsonPath": path});
     let ready = |field: &str| format!(".status.conditions[?(@.type==\"Ready\")].{field}");
-    let mut columns = vec![column("Target", ".spec.targetRefs[0].name")];
+    let mut columns = match kind.category() == Category::Naming {
+        true => vec![column("Service", ".spec.service")],
+        false => vec![column("Target", ".spec.targetRefs[0].name")],
+    };
+    if kind == Kind::ExternalService {
+        columns.push(column("Host", ".spec.host"));
+    }
     if kind == Kind::AccessPolicy {
         columns.extend([column("Action", ".spec.action"), column("Mode", ".spec.mode")]);
     }
@@ -88,7 +96,8 @@ fn object_schema(kind: Kind) -> Value {
     for (path, keywords) in constraints(kind) {
         constrain(&mut spec, path, &keywords);
     }
-    if kind == Kind::AccessPolicy {
+    // An alias without its misspelled `clusters` would apply in all clusters.
+    if kind == Kind::AccessPolicy || kind.category() == Category::Naming {
         keep_unknown_fields(&mut spec);
     }
     let mut schema = json!({
@@ -141,6 +150,17 @@ fn constrain(spec: &mut Value, path: &str, keywords: &Value) {
 /// What `ResourceSpec::check` demands and the types do not express. The API server multiplies the
 /// cost of a CEL rule by the size of the lists around it, so those all have `maxItems`.
 fn constraints(kind: Kind) -> Vec<(&'static str, Value)> {
+    if kind == Kind::ServiceAlias {
+        let has_name = (
+            "(has(self.hostnames) && size(self.hostnames) > 0) || \
+             (has(self.clusterLocal) && self.clusterLocal)",
+            "gives no name; add hostnames, or set clusterLocal: true",
+        );
+        return vec![("", cel(&[has_name])), ("hostnames", at_most(limits::ALIAS_HOSTNAMES_MAX))];
+    }
+    if kind == Kind::ExternalService {
+        return vec![("ports", json!({"minItems": 1, "maxItems": limits::PORTS_PER_SERVICE_MAX}))];
+    }
     let targets = json!({"minItems": 1, "maxItems": limits::POLICY_TARGETS_MAX});
     let mut all = vec![("targetRefs", targets)];
     if kind == Kind::AccessPolicy {

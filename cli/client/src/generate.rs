@@ -54,7 +54,7 @@ pub enum GenerateCommand {
         /// Where to write them
         directory: PathBuf,
     },
-    /// The Kubernetes CRDs of AccessPolicy, FailoverPolicy and TrafficPolicy (YAML)
+    /// The Kubernetes CRDs of the policies, ServiceAlias and ExternalService (YAML)
     Crds,
     /// On-disk state for benchmarking a gateway without a control plane
     #[command(hide = true)]

@@ -129,11 +129,11 @@ impl LiveMetadata {
     /// nothing below it into "any caller". Its annotation keeps them for validation.
     fn spec_as_written(&self, kind: Kind, mut spec: Value) -> Value {
         let text = &self.annotations.last_applied;
-        if kind != Kind::AccessPolicy || !text.contains("null") {
+        if !matches!(kind, Kind::AccessPolicy | Kind::ServiceAlias) || !text.contains("null") {
             return spec;
         }
         let applied: Value = serde_json::from_str(text).unwrap_or_default();
-        for field in ["rules", "jwt"] {
+        for field in ["rules", "jwt", "clusters"] {
             // Somebody may have edited the field since.
             if let Some(written) = applied["spec"].get(field)
                 && without_nulls(written) == spec[field]
@@ -171,7 +171,8 @@ fn without_nulls(value: &Value) -> Value {
 }
 
 pub(super) fn key_of(kind: Kind, namespace: &str, name: &str) -> Result<Key, id::Error> {
-    Ok(Key { kind, namespace: Some(namespace.parse::<Namespace>()?), name: name.parse()? })
+    let namespace = kind.is_namespaced().then(|| namespace.parse::<Namespace>()).transpose()?;
+    Ok(Key { kind, namespace, name: name.parse()? })
 }
 
 /// The items of a list; none of anything else.

@@ -155,10 +155,10 @@ async fn write(
 ) -> Result<Option<(ObjectId, String)>, Error> {
     let (kind, (namespace, name)) = id.clone();
     let Observed { api_version, uid, resource_version, .. } = object;
-    let path = format!(
-        "/apis/{api_version}/namespaces/{namespace}/{}/{name}/status?fieldManager={MANAGER}",
-        kind.plural()
-    );
+    let scope =
+        if namespace.is_empty() { String::new() } else { format!("/namespaces/{namespace}") };
+    let plural = kind.plural();
+    let path = format!("/apis/{api_version}{scope}/{plural}/{name}/status?fieldManager={MANAGER}");
     let patch = json!({"metadata": {"resourceVersion": resource_version}, "status": change.status});
     match api.send::<PartialObject>(Method::PATCH, &path, BodyKind::MergePatch, &patch).await {
         // The installed CRD dropped what differs, so nothing was written.
@@ -176,6 +176,8 @@ async fn write(
         "name": name,
         "uid": uid,
     });
+    // Kubernetes keeps the Events of cluster-scoped objects in `default`.
+    let namespace = if namespace.is_empty() { "default" } else { &namespace };
     let path = format!("/api/v1/namespaces/{namespace}/events");
     for event in change.events {
         let now = identity::now();

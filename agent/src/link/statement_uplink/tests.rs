@@ -176,3 +176,18 @@ fn a_late_command_of_an_earlier_session_is_repaired() {
     sync(&mut uplink, &current, &mut stored, now + limits::STATEMENTS_COMPARE_INTERVAL);
     assert_eq!(stored, current.statements);
 }
+
+#[test]
+fn an_alias_is_held_back_until_the_upgrade_is_finished() {
+    let mut current = cluster(&[KIND, Kind::ServiceAlias], &["a"]);
+    let mut alias = statement("b", 1);
+    (alias.key.kind, alias.key.namespace) = (Kind::ServiceAlias, None);
+    current.statements.insert(alias.key.clone(), alias.clone());
+    let (mut uplink, mut stored) = (connected(), Map::default());
+    sync(&mut uplink, &current, &mut stored, Instant::now());
+    assert_eq!(stored.len(), 1);
+    assert_eq!(uplink.statuses().get(&alias.key), Some(&refusal(&alias)));
+    uplink.handle_format(Format::NINTH);
+    sync(&mut uplink, &current, &mut stored, Instant::now());
+    assert_eq!(stored, current.statements);
+}

@@ -148,7 +148,7 @@ impl ObjectWrite {
         let Some(handover) = self.handover else { return Ok(false) };
         let problem = if !STATED_KINDS.contains(&kind) {
             Problem::new(Code::BadQuery, format!("clusters cannot state {}", kind.plural()))
-                .with_hint("only routes and policies can be taken over or released")
+                .with_hint("only routes, policies and names can be taken over or released")
         } else if handover != possible {
             Problem::new(Code::BadQuery, "`handover` does not match the method")
                 .with_expected(possible.as_str())

@@ -1,4 +1,4 @@
-//! Statements: the routes and policies that a cluster has as Kubernetes objects.
+//! Statements: the routes, policies and names that a cluster has as Kubernetes objects.
 //!
 //! The agent reports what its cluster states. The control plane keeps one statement for each object
 //! and cluster, merges them into the object that is in force, and tells each agent what became of
@@ -10,13 +10,14 @@ use std::collections::BTreeSet;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::format::Format;
 use crate::id::{ClusterName, ServiceName, Timestamp};
 use crate::map::Map;
 use crate::object::{Key, Kind, Spec};
 
 /// The kinds that a cluster can state. Workspaces, roles and clusters decide whom policies admit,
 /// so they never come from a cluster.
-pub const STATED_KINDS: [Kind; 8] = [
+pub const STATED_KINDS: [Kind; 10] = [
     Kind::AccessPolicy,
     Kind::FailoverPolicy,
     Kind::TrafficPolicy,
@@ -25,7 +26,14 @@ pub const STATED_KINDS: [Kind; 8] = [
     Kind::TcpRoute,
     Kind::TlsRoute,
     Kind::UdpRoute,
+    Kind::ServiceAlias,
+    Kind::ExternalService,
 ];
+
+/// The first format in which the control plane stores statements of this kind.
+pub fn first_format(kind: Kind) -> Format {
+    if kind.is_namespaced() { Format::EIGHTH } else { Format::NINTH }
+}
 
 /// One Kubernetes object, as its cluster has it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

@@ -9,6 +9,7 @@
 mod apply;
 mod budget;
 mod grants;
+mod names;
 mod ownership;
 mod resolve;
 mod status;
@@ -41,6 +42,9 @@ pub(super) struct Statements {
     /// Derived: the claims that wait for room in their workspace's budget.
     #[serde(skip)]
     over_budget: Map<Namespace, Map<(Key, ClusterName), ()>>,
+    /// Derived: the ServiceAliases and ExternalServices with a granted spec that is not in force.
+    #[serde(skip)]
+    waiting_names: Map<Key, ()>,
 }
 
 /// Everything that is stated under one key.
@@ -217,6 +221,7 @@ impl Statements {
                 self.by_cluster.remove(cluster);
             }
         }
+        self.index_names(new);
         for service in old.restricted_services() {
             let keys = self.restricting.get_or_default(&service);
             keys.remove(&new.key);

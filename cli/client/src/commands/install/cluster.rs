@@ -107,7 +107,10 @@ impl KubeCluster {
 
     /// The objects of that kind in one namespace.
     pub(crate) fn dynamic(&self, kind: &ApiResource, namespace: &str) -> Api<DynamicObject> {
-        Api::namespaced_with(self.client.clone(), namespace, kind)
+        match namespace {
+            "" => Api::all_with(self.client.clone(), kind),
+            _ => Api::namespaced_with(self.client.clone(), namespace, kind),
+        }
     }
 
     /// Runs a program in the agent's pod. The error contains its stderr.

@@ -27,7 +27,8 @@ pub(super) async fn clear(cluster: &KubeCluster) -> Result<Vec<String>, CliError
                 Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => {}
                 patched => drop(patched?),
             }
-            had.push(format!("{kind} {namespace}/{name}"));
+            let separator = if kind.is_namespaced() { "/" } else { "" };
+            had.push(format!("{kind} {namespace}{separator}{name}"));
         }
     }
     Ok(had)

@@ -12,9 +12,11 @@ use rialto_types::resource::route::{RefGroup, RefKind};
 use rialto_types::resource::spec::ResourceSpec;
 use rialto_types::resource::statement::{
     InvalidSpec, STATED_KINDS, Statement, StatementChange, StatementContent, StatementSource,
+    first_format,
 };
 use rialto_types::resource::validate::FieldError;
 
+use super::names::has_names;
 use super::{Claim, enforced_targets, resource_of};
 use crate::limits;
 use crate::size::json_bytes;
@@ -138,8 +140,10 @@ impl State {
     /// Why a statement would be ignored, if it would.
     pub fn why_not_stored(&self, cluster: &ClusterName, statement: &Statement) -> Option<String> {
         let key = &statement.key;
-        if !STATED_KINDS.contains(&key.kind) || key.namespace.is_none() {
-            return Some("a cluster can state only routes and policies in a namespace".into());
+        let is_known =
+            STATED_KINDS.contains(&key.kind) && key.namespace.is_some() == key.kind.is_namespaced();
+        if !is_known || (has_names(key) && self.agreed_format() < first_format(key.kind)) {
+            return Some("a cluster can state only routes, policies and names".into());
         }
         if !self.statements.objects.contains_key(key)
             && let Some(left) = self.statement_allowance(cluster, key)
@@ -246,6 +250,10 @@ impl State {
             return Err(FieldError { field: "kind".into(), reason });
         }
         spec.check()?;
+        // Names are checked when the spec takes effect.
+        if has_names(&statement.key) {
+            return Ok(());
+        }
         let resource = resource_of(&statement.key, spec);
         let rules = KindRules::of(spec.kind());
         let checked = (rules.check_write)(self, &resource)
@@ -254,7 +262,7 @@ impl State {
     }
 }
 
-fn field_error(error: ApplyError) -> FieldError {
+pub(super) fn field_error(error: ApplyError) -> FieldError {
     if let ApplyError::Field { field, reason, .. } = error {
         FieldError { field, reason }
     } else {

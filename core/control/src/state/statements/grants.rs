@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rialto_types::id::{ClusterName, Namespace};
 use rialto_types::object::{Key, Kind};
-use rialto_types::rbac::Location;
+use rialto_types::rbac::{Location, Scope};
 
 use super::StatedObject;
 use crate::state::error::abbreviate;
@@ -16,8 +16,9 @@ use crate::state::{ApplyContext, Effect, State, covers};
 impl State {
     /// Whether a RoleBinding lets the cluster's agent write the object, as it would let a user.
     pub(super) fn may_state(&self, cluster: &ClusterName, key: &Key) -> bool {
-        let Some(namespace) = &key.namespace else { return false };
-        let location = Location::Namespace(namespace.clone());
+        // A host name redirects the callers of all teams.
+        let location =
+            key.namespace.clone().map_or(Location::Scope(Scope::Federation), Location::Namespace);
         let scopes = self.agent_scopes(cluster, key.kind);
         scopes.into_iter().any(|scope| covers(self, scope, &location))
     }
@@ -52,6 +53,7 @@ impl State {
             }
         }
         self.retry_over_budget(effect, at);
+        self.retry_waiting_names(effect, at);
         orphaned.retain(|key| !self.statements.record(key).orphans.is_empty());
         if !orphaned.is_empty() {
             let names = abbreviate(&orphaned.into_iter().collect::<Vec<Key>>());

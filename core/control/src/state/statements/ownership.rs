@@ -61,6 +61,9 @@ impl State {
         if !record.claims.values().any(|claim| claim.is_granted && claim.was_valid) {
             return Err(ApplyError::NotStated { key: key.clone() });
         }
+        for version in record.versions(&self.statements.silent) {
+            self.check_names(key, version.spec)?;
+        }
         let mut effect = self.put_in_force(record, at);
         effect.summary = format!("released {key} to the clusters that state it");
         Ok(effect)

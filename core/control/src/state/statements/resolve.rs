@@ -47,6 +47,7 @@ impl State {
         record.drop_adopted_orphans(silent);
         let has_room = current.is_some() || self.check_quota(key.kind).is_ok();
         let winner = record.winner(silent, current.as_ref()).filter(|_| has_room);
+        let winner = winner.and_then(|winner| self.unless_names_taken(&record, winner));
         let in_force = winner.as_ref().map(|(_, spec)| spec.clone());
         let restrictions = record.restrictions_beside(in_force.as_ref(), silent);
         let mut effect = match winner {

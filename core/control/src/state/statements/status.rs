@@ -7,6 +7,7 @@ use rialto_types::object::{Category, Key, Kind, Resource, Spec};
 use rialto_types::resource::statement::{StatementStatus, StatementVerdict};
 use serde_json::Value;
 
+use super::apply::field_error;
 use super::resolve::VersionOrigin;
 use super::{Claim, StatedObject, resource_of};
 use crate::state::{Reference, State};
@@ -67,10 +68,9 @@ impl State {
         let key = &record.key;
         if !claim.is_granted {
             let kind = key.kind;
-            let namespace = key.namespace.as_ref().map(ToString::to_string).unwrap_or_default();
-            let message = format!(
-                "no RoleBinding lets agent:{cluster} write {kind} in namespace {namespace}"
-            );
+            let scope = key.namespace.as_ref().map(|it| format!("namespace {it}"));
+            let scope = scope.as_deref().unwrap_or("the whole federation");
+            let message = format!("no RoleBinding lets agent:{cluster} write {kind} in {scope}");
             return StatementVerdict::Forbidden { message };
         }
         if let Some(error) = &claim.error {
@@ -79,6 +79,19 @@ impl State {
         }
         if self.is_user_written(key) {
             return StatementVerdict::Shadowed;
+        }
+        // With nothing in force, another cluster's older version may be the one that waits.
+        let others = record.claims.values().filter(|it| it.is_granted && record.in_force.is_none());
+        let mut specs = [claim].into_iter().chain(others).filter_map(Claim::spec);
+        if let Some(error) =
+            specs.find_map(|spec| self.check_names(key, spec).err()).map(field_error)
+        {
+            let instead = match record.in_force {
+                Some(_) => "the earlier spec stays in force",
+                None => "the object has no effect",
+            };
+            let message = format!("field `{}`: {}; {instead}", error.field, error.reason);
+            return StatementVerdict::Invalid { message };
         }
         let Some((in_force, own)) = record.in_force.as_ref().zip(claim.spec()) else {
             let message = format!("the federation has too many objects of kind {}", key.kind);
@@ -116,7 +129,7 @@ impl State {
     /// The shifts, rollouts, faults and drains because of which traffic does not follow the object.
     fn describe_overrides(&self, object: &Resource) -> Option<String> {
         let kind = object.spec.kind();
-        if kind == Kind::AccessPolicy {
+        if kind == Kind::AccessPolicy || kind.category() == Category::Naming {
             return None;
         }
         let mut found = Vec::new();
