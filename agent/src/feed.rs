@@ -283,7 +283,8 @@ impl SentState {
         }
         let mut newest = newest.for_reader(self.format.unwrap_or_default());
         if self.is_edge {
-            newest = Arc::new(LocalTable { callers: Arc::default(), ..(*newest).clone() });
+            let (callers, unidentified) = Default::default();
+            newest = Arc::new(LocalTable { callers, unidentified, ..(*newest).clone() });
         }
         let before = self.table.replace(newest.clone());
         Some(match before.filter(|before| self.accepts_deltas && before.epoch == newest.epoch) {
@@ -422,7 +423,7 @@ impl TableSubscriber {
         let refusal = match (self.role, parse_advertised(&hello)) {
             (Role::Gateway, Ok(stated)) => return self.register(stated).await,
             (Role::Gateway, Err(error)) => error.to_string(),
-            (Role::Dns | Role::Edge | Role::Agent | Role::Member | Role::Host, _) => {
+            (Role::Dns | Role::Edge | Role::Agent | Role::Member, _) => {
                 format!("{} `{}` is not a gateway and has no tunnel", self.role, self.id)
             }
         };

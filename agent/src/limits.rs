@@ -116,6 +116,9 @@ pub(crate) const KUBERNETES_MISSING_KIND_POLL: Duration = Duration::from_secs(30
 /// How long to distrust node status after Kubernetes was wrong about the agent's own node. Kubelets
 /// report every 10 s, and slices lag behind pods.
 pub(crate) const KUBERNETES_NODE_GRACE: Duration = Duration::from_secs(60);
+/// Identities of starting pods in the local table. A gateway tries each for a denied, unknown
+/// caller; pods beyond it get 403 instead of 503 until their address is known.
+pub(crate) const PENDING_CALLERS_MAX: usize = 512;
 /// The interval of reconciliation when nothing changes.
 pub(crate) const KUBERNETES_RESYNC: Duration = Duration::from_secs(30);
 /// Attempts to reclaim a deleted Service's address, and the delay between them. Kubernetes frees
@@ -149,19 +152,6 @@ pub(crate) const KUBERNETES_LEASE: Duration = Duration::from_secs(15);
 pub(crate) const KUBERNETES_LEASE_RENEW: Duration = Duration::from_secs(4);
 /// Findings per component. An edge has up to four each about ports, certificates and routes.
 pub(crate) const COMPONENT_FINDINGS_MAX: usize = 24;
-/// A machine keeps its endpoints for this long after its last message, so a reload loses none.
-pub(crate) const MACHINE_GRACE: Duration = Duration::from_secs(5);
-/// The interval of heartbeats between agents, and of their attempts to connect.
-pub(crate) const MACHINE_HEARTBEAT: Duration = Duration::from_millis(500);
-/// Changes of other machines are collected for this long, because a thousand may start together.
-pub(crate) const ROSTER_INTERVAL: Duration = Duration::from_millis(200);
-/// How often the agent tests that the port of a host with services can be reached.
-pub(crate) const HOST_PROBE_INTERVAL: Duration = Duration::from_secs(10);
-/// One host's report, and the findings in it.
-pub(crate) const HOST_REPORT_BYTES_MAX: usize = 256 * 1024;
-pub(crate) const HOST_FINDINGS_MAX: usize = 8;
-/// Machines that one finding names.
-pub(crate) const MACHINES_NAMED_MAX: usize = 5;
 /// The poll interval of pod metrics; kubelets measure every 15 s.
 pub(crate) const USAGE_POLL: Duration = Duration::from_secs(10);
 /// Services whose pod metrics are polled, at three requests each.

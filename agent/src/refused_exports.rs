@@ -1,32 +1,41 @@
-//! The exports that the control plane ignores, because no grant of this cluster covers them.
+//! The exports that the control plane does not take: no grant covers them, or they are too large.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rialto_types::error::Code;
-use rialto_types::id::Namespace;
+use rialto_types::id::{Namespace, ServiceName};
 
 use crate::limits;
 
-/// The namespaces of the refused exports, as of the control plane's last heartbeat.
+/// The services that are left out of the report, each with the limit that it exceeds.
+pub type OversizedServices = BTreeMap<ServiceName, String>;
+
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct RefusedExports(BTreeSet<Namespace>);
+pub struct RefusedExports {
+    /// Those without a grant, as of the control plane's last heartbeat.
+    namespaces: BTreeSet<Namespace>,
+    pub(crate) oversized: OversizedServices,
+}
 
 impl RefusedExports {
     pub(crate) fn parse(namespaces: &[String]) -> Self {
-        Self(namespaces.iter().filter_map(|namespace| namespace.parse().ok()).collect())
+        let namespaces = namespaces.iter().filter_map(|namespace| namespace.parse().ok()).collect();
+        Self { namespaces, ..Self::default() }
     }
 
-    /// Why the exports in a namespace are refused; `None` if they are not.
-    pub(crate) fn reason(&self, namespace: &Namespace) -> Option<String> {
-        self.0.contains(namespace).then(|| describe(&format!("`{namespace}`")))
+    /// Why a service's export is refused; `None` if it is not.
+    pub(crate) fn reason(&self, service: &ServiceName) -> Option<String> {
+        let ungranted =
+            self.namespaces.get(&service.namespace).map(|it| describe(&format!("`{it}`")));
+        ungranted.or_else(|| self.oversized.get(service).cloned())
     }
 
     /// One line about all refused exports; `None` if there are none.
     pub(crate) fn summary(&self) -> Option<String> {
-        let shown = self.0.iter().take(limits::FINDING_ITEMS_MAX);
+        let shown = self.namespaces.iter().take(limits::FINDING_ITEMS_MAX);
         let mut names: Vec<String> = shown.map(|namespace| format!("`{namespace}`")).collect();
-        if self.0.len() > names.len() {
-            names.push(format!("and {} more", self.0.len() - names.len()));
+        if self.namespaces.len() > names.len() {
+            names.push(format!("and {} more", self.namespaces.len() - names.len()));
         }
         (!names.is_empty()).then(|| describe(&names.join(", ")))
     }

@@ -154,13 +154,13 @@ impl Federation {
         let channel = transport::connect(vec![agent], &identity, expected);
         let empty = LocalTable {
             tls: Default::default(),
-            fleet: Default::default(),
             cluster: cluster.clone(),
             epoch: 0,
             revision: 0,
             services: Default::default(),
             callers: Default::default(),
             usage: Default::default(),
+            unidentified: Default::default(),
         };
         let (sender, tables) = watch::channel(Arc::new(empty));
         // Start without a cache, so that the benchmark waits for each agent's table.

@@ -6,7 +6,6 @@ mod admin;
 mod certificates;
 mod control;
 mod diagnostics;
-mod fleet;
 mod imports;
 mod install;
 mod join;

@@ -52,12 +52,15 @@ expect 'several nodes need a Secret' render_bridge --set advertise=a:1 --set rep
 expect 'host: "rialto.example.net"' render_bridge --set advertise=a:1 --set api.ingress.host=rialto.example.net
 expect "rialto@sha256:$anchor" render --set "image.digest=sha256:$anchor"
 expect 'nodePort: 30001' render --set gateway.service.nodePort=30000
+expect 'externalTrafficPolicy: Local' render --set gateway.service.type=NodePort,gateway.service.externalTrafficPolicy=null
+expect 'externalTrafficPolicy: Cluster' render --set gateway.service.externalTrafficPolicy=Cluster
+expect 'edge.secretNamespaces' render --set edge.enabled=true,edge.copyImagePullSecrets=true
 expect 'loadBalancerIP: "10.0.0.9"' render --set 'gateway.service.perGateway[0].loadBalancerIP=10.0.0.9'
 expect 'outboundOnly: true' render --set gateway.outboundOnly=true
 [ "$(render --set gateway.outboundOnly=true | grep -c 'type: LoadBalancer')" = 0 ]
 [ "$(render --set proxySecret=proxy | grep -c 'name: RIALTO_PROXY')" = 3 ]
 # As `helm upgrade --reuse-values` has it from a chart without the values.
-[ "$(render --set crds.policies=null | grep -c 'helm.sh/resource-policy: keep')" = 3 ]
+[ "$(render --set crds.policies=null | grep -c 'helm.sh/resource-policy: keep')" = 5 ]
 expect 'aggregate-to-admin' render --set rbac=null
 # The API server accepts what every option renders. It has the CRDs already.
 render --set crds.policies=false,networkPolicy.enabled=true,dns.podLabels.team=platform,agent.podAnnotations.a=b \

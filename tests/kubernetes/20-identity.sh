@@ -1,5 +1,5 @@
 # A caller is its pod's service account: one that a policy allows passes, another one is refused and
-# `explain` says why; a caller that is no pod waits at most a second, and is nobody.
+# `explain` says why; a caller that is no pod has no identity, and a starting pod may retry.
 # shellcheck shell=bash
 
 # caller NAME [HOST-NETWORK [SCRIPT]]: a pod of that name with a service account of that name.
@@ -34,16 +34,12 @@ milliseconds() { local since=$EPOCHREALTIME; "$@" >/dev/null; echo $(((${EPOCHRE
 for pod in buyer thief node; do is_running "$pod"; done
 until_has "hello from west" from buyer
 until_has "hello from west" from thief
-first=$(milliseconds from node)
-# Each of the two gateways waits for it once. A call may take long on a busy machine without a wait.
-for _ in $(seq 10); do
-  again=$(milliseconds from node)
-  [ "$again" -ge 1000 ] || break
-done
-until_has "hello from west" from node
-[ "$first" -ge 1000 ] && [ "$first" -lt 20000 ] || { echo "an unknown caller waited $first ms" >&2; false; }
-[ "$again" -lt 1000 ] || { echo "one that stays unknown waited again, $again ms" >&2; false; }
-step "without a policy everybody passes; one that is no pod after $first ms, then after $again ms"
+# A call may take long on a busy machine without a wait, but each gateway would wait once.
+slow=0
+for _ in $(seq 10); do [ "$(milliseconds from node)" -lt 1000 ] || slow=$((slow + 1)); done
+[ "$slow" -le 1 ] || { echo "a pod on the host network waited $slow times" >&2; false; }
+expect "hello from west" from node
+step "without a policy everybody passes, and a pod on the host network does not wait"
 
 r apply --wait -f deploy/examples/kubernetes/access-policy.yaml >/dev/null 2>&1
 until_has "hello from west" from buyer
@@ -72,6 +68,14 @@ done
 [ "$known" -gt 0 ] || { echo "none of three new pods was known at its first call" >&2; false; }
 until_has "hello from west" from buyer
 step "pods that call as the first thing of their life are known: $known of 3"
+
+k "$EAST" --namespace shop delete pod buyer --wait >/dev/null
+caller buyer false "$call_at_once" |
+  sed 's/^    command:/    lifecycle: {postStart: {exec: {command: [sleep, "8"]}}}\n&/' | k "$EAST" apply -f - >/dev/null
+until_has "called" said
+expect " 503 " said
+until_has "hello from west" from buyer
+step "an allowed pod gets 503 while its postStart hook delays its address"
 
 scale_agents() { k "$EAST" --namespace rialto scale deployment/rialto-agent --replicas "$1" >/dev/null; }
 scale_agents 0

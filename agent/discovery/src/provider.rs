@@ -10,9 +10,8 @@ use std::time::Duration;
 use rialto_types::backend_tls::{EndpointTls, TlsTable};
 use rialto_types::edge::CertificateFiles;
 use rialto_types::id::{InstanceId, Namespace, ResourceName, ServiceName, ZoneName};
-use rialto_types::local::{FleetAccess, LocalCaller};
+use rialto_types::local::{LocalCaller, UnidentifiedCallers};
 use rialto_types::report::{ReportedExport, VirtualIps};
-use rialto_types::resource::cluster::GatewayAddress;
 use rialto_types::resource::service::{AppProtocol, ServiceOrigin, ServicePort};
 use rialto_types::resource::stateful::ExportOptions;
 use rialto_wire::grpc::Routing;
@@ -45,15 +44,13 @@ pub struct Registry {
     /// Shared with the provider's cache, because a change affects few services.
     pub services: BTreeMap<ServiceName, Arc<RegistryService>>,
     pub callers: Arc<BTreeMap<IpAddr, LocalCaller>>,
+    pub unidentified: UnidentifiedCallers,
     /// Platform-assigned addresses of gateways that advertise none.
     pub gateways: BTreeMap<InstanceId, SocketAddr>,
     /// The virtual IPs that the platform assigned; `None` if it assigns none.
     pub virtual_ips: Option<VirtualIps>,
     /// Objects that cannot be read and are left out, each with the reason.
     pub skipped: Vec<String>,
-    /// The main loop adds what the fleet's other machines have.
-    pub fleet: Arc<FleetAccess>,
-    pub other_gateways: Vec<GatewayAddress>,
     /// For each terminating gateway, whether the platform still routes connections to it.
     pub routing: BTreeMap<InstanceId, Routing>,
     /// Whether a fleet's endpoints may have loopback addresses.
@@ -73,8 +70,7 @@ impl Registry {
     }
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RegistryService {
     pub origin: Option<Box<ServiceOrigin>>,
     pub ports: Vec<RegistryPort>,
@@ -91,8 +87,7 @@ pub struct RegistryService {
     pub check: Option<HealthCheckSpec>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RegistryPort {
     pub name: Option<rialto_types::id::PortName>,
     /// What clients dial.
@@ -110,8 +105,7 @@ impl RegistryPort {
     }
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RegistryEndpoint {
     pub address: IpAddr,
     pub hostname: Option<ResourceName>,
@@ -151,8 +145,7 @@ impl fmt::Display for Lookup {
     }
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HealthCheckSpec {
     pub probe: ProbeKind,
     /// The service port that is checked.
@@ -161,7 +154,6 @@ pub struct HealthCheckSpec {
     pub timeout: Duration,
     pub unhealthy_after: u32,
     pub healthy_after: u32,
-    #[serde(skip)]
     pub tls: Option<CheckTls>,
 }
 
@@ -183,8 +175,7 @@ impl HealthCheckSpec {
     }
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ProbeKind {
     /// Healthy if it accepts a connection.
     Tcp,

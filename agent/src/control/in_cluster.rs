@@ -12,7 +12,6 @@ use rialto_types::id::{ClusterName, InstanceId, ServiceName};
 use rialto_types::local::LocalTable;
 use rialto_types::map::Map;
 use rialto_types::object::Key;
-use rialto_types::report::VirtualIps;
 use rialto_types::resource::direct_access::DirectAccessResults;
 use rialto_types::resource::statement::{ClusterStatements, StatementStatus};
 use rialto_types::snapshot::Snapshot;
@@ -28,6 +27,7 @@ use tokio::task::JoinSet;
 use super::join::load_or_join;
 use crate::aggregate::VersionedReport;
 use crate::config::{AgentMode, Config, KubernetesConfig};
+use crate::documents::Outputs;
 use crate::edge::EdgeTables;
 use crate::edge::backend_tls::TlsUpdate;
 use crate::kubernetes::api::KubeClient;
@@ -275,6 +275,7 @@ impl InCluster {
             agent_address: config.advertise.clone().unwrap_or_default(),
             identity: identity.clone(),
             routes: self.gateway_routes.subscribe(),
+            failing_over: self.aliased.failing_over(),
             bundles: self.bundles.subscribe(),
             report,
             snapshot: self.snapshot.subscribe(),
@@ -292,10 +293,7 @@ impl InCluster {
         tasks: &mut JoinSet<&'static str>,
         bridges: &ControlPlaneNodes,
         config: &Config,
-        (virtual_ips, refused): (
-            watch::Receiver<Option<VirtualIps>>,
-            watch::Receiver<RefusedExports>,
-        ),
+        (outputs, refused): (&Outputs, watch::Receiver<RefusedExports>),
         measures: watch::Sender<BTreeMap<ServiceName, EndpointUsage>>,
     ) {
         if self.config.mode == AgentMode::Observe {
@@ -309,7 +307,7 @@ impl InCluster {
             cluster_role: self.config.cluster_role.clone(),
             lease: self.config.lease.clone(),
             snapshot: updates.clone(),
-            virtual_ips: virtual_ips.clone(),
+            virtual_ips: outputs.virtual_ips.subscribe(),
         };
         tasks.spawn(writer.run().map(|()| "the writer of derived Services"));
         self.start_names(tasks);
@@ -320,7 +318,8 @@ impl InCluster {
             api: self.api.clone(),
             owner: self.config.cluster_role.clone(),
             snapshot: updates,
-            virtual_ips,
+            virtual_ips: outputs.virtual_ips.subscribe(),
+            oversized: outputs.oversized.subscribe(),
             exports: self.exports.subscribe(),
             refused,
             health: self.import_status.clone(),

@@ -97,13 +97,13 @@ fn table(revision: u64, endpoints: u8) -> Arc<LocalTable> {
     let endpoints = (0..endpoints).map(endpoint).collect();
     Arc::new(LocalTable {
         tls: Default::default(),
-        fleet: Default::default(),
         cluster: "east".parse().expect("a cluster name"),
         epoch: 1,
         revision,
         services: BTreeMap::from([("shop/cart".parse().expect("a name"), endpoints)]),
         callers: Arc::default(),
         usage: Default::default(),
+        unidentified: Default::default(),
     })
 }
 

@@ -27,6 +27,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
 use super::api::KubeClient;
+use super::cluster_local::AliasedNames;
 use super::reflector::{self, WatchUpdate};
 use super::statements::gateway_routes::{
     GatewayRoute, GatewayRouteStatus, GatewayRouteStatuses, GatewayRoutes,
@@ -61,6 +62,7 @@ pub(crate) struct EdgeController {
     pub(crate) identity: Identity,
     pub(crate) bundles: watch::Receiver<Option<CaBundles>>,
     pub(crate) routes: watch::Receiver<Option<GatewayRoutes>>,
+    pub(crate) failing_over: watch::Receiver<AliasedNames>,
     pub(crate) report: watch::Receiver<Option<VersionedReport>>,
     pub(crate) snapshot: watch::Receiver<Option<Arc<Snapshot>>>,
     pub(crate) tables: watch::Sender<Option<EdgeTables>>,
@@ -84,6 +86,8 @@ impl EdgeController {
         tasks.spawn(writer::write_statuses(self.api.clone(), planned.clone()));
         tasks.spawn(EdgeWriter::new(self.api.clone(), planned, failed).run());
         let mut renewals = self.identity.watch();
+        cache.pull_secrets = read_pull_secrets(&self.config).await;
+        let mut rereads = tokio::time::interval(limits::KUBERNETES_RESYNC);
         let mut previous = PreviousCompilation::default();
         loop {
             tokio::select! {
@@ -91,6 +95,10 @@ impl EdgeController {
                 Ok(()) = self.routes.changed() => {}
                 Ok(()) = self.report.changed() => {}
                 Ok(()) = self.bundles.changed() => {}
+                Ok(()) = self.failing_over.changed() => {}
+                _ = rereads.tick(), if !self.config.pull_secret_files.is_empty() => {
+                    cache.pull_secrets = read_pull_secrets(&self.config).await;
+                }
                 Ok(()) = services_changed(&mut self.snapshot, previous.snapshot.as_deref()) => {}
                 Ok(()) = failures.changed() => {}
                 Ok(()) = renewals.changed() => {}
@@ -131,6 +139,7 @@ impl EdgeController {
         inputs.routes = routes.values().map(|it| it.route.clone()).collect();
         inputs.services = previous.services(&report.report);
         inputs.imports.clone_from(&previous.imports);
+        inputs.failing_over = self.failing_over.borrow_and_update().clone();
         inputs.served_settings = crate::edge::served_settings(&self.tables);
         inputs.admin_port = Some(self.config.admin_port());
         let compilation = previous.compiler.compile(&inputs);
@@ -154,6 +163,17 @@ impl EdgeController {
         };
         Some(plan::build(cache, &inputs, &compilation, &context, failures, identity::now()))
     }
+}
+
+async fn read_pull_secrets(config: &EdgePodsConfig) -> Vec<Vec<u8>> {
+    let mut secrets = Vec::new();
+    for path in &config.pull_secret_files {
+        match tokio::fs::read(path).await {
+            Ok(secret) => secrets.push(secret),
+            Err(error) => tracing::warn!(?path, %error, "cannot read an image pull Secret"),
+        }
+    }
+    secrets
 }
 
 /// What the next compilation reuses, so that a changed route costs no pass over all services.

@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use crate::events::{send_if_changed, services_changed};
 use crate::limits;
-use crate::refused_exports::RefusedExports;
+use crate::refused_exports::{OversizedServices, RefusedExports};
 use rialto_types::error::Chain;
 use rialto_types::id::{ClusterName, ServiceName};
 use rialto_types::report::VirtualIps;
@@ -57,6 +57,8 @@ pub struct ExportState {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ExportValidity {
     Valid,
+    /// It is exported without the ports that the text names.
+    ExcessPorts(String),
     NoService,
     InvalidServiceType,
     InvalidAnnotation(FieldError),
@@ -87,6 +89,7 @@ pub struct McsController {
     pub virtual_ips: watch::Receiver<Option<VirtualIps>>,
     pub exports: watch::Receiver<Arc<Exports>>,
     pub refused: watch::Receiver<RefusedExports>,
+    pub oversized: watch::Receiver<OversizedServices>,
     pub health: watch::Sender<ImportHealth>,
 }
 
@@ -100,7 +103,8 @@ impl McsController {
         loop {
             let Some((snapshot, virtual_ips)) = self.wait_for_inputs().await else { return };
             let exports = self.exports.borrow_and_update().clone();
-            let refused = self.refused.borrow_and_update().clone();
+            let mut refused = self.refused.borrow_and_update().clone();
+            refused.oversized = self.oversized.borrow_and_update().clone();
             let wanted = desired::build(&snapshot, &virtual_ips, &exports, &refused);
             let is_due = |(last, at): &(Desired, Instant)| {
                 *last != wanted || at.elapsed() >= limits::KUBERNETES_RESYNC
@@ -136,6 +140,7 @@ impl McsController {
                 changed = self.virtual_ips.changed() => if changed.is_err() { return },
                 changed = self.exports.changed() => if changed.is_err() { return },
                 changed = self.refused.changed() => if changed.is_err() { return },
+                changed = self.oversized.changed() => if changed.is_err() { return },
             }
         }
     }

@@ -80,6 +80,39 @@ pub struct ObjectMeta<L = Unused, A = Unused> {
     pub annotations: A,
     #[serde(rename = "deletionTimestamp", deserialize_with = "is_present")]
     pub is_terminating: bool,
+    #[serde(rename = "managedFields")]
+    pub spec_owners: SpecOwners,
+}
+
+/// How the field managers that own parts of an object's spec have written them.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
+#[serde(from = "Option<Vec<FieldManager>>")]
+pub struct SpecOwners {
+    pub by_server_side_apply: bool,
+    pub by_update: bool,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct FieldManager {
+    operation: Box<str>,
+    fields_v1: OwnedFields,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct OwnedFields {
+    #[serde(rename = "f:spec", deserialize_with = "is_present")]
+    has_spec: bool,
+}
+
+impl From<Option<Vec<FieldManager>>> for SpecOwners {
+    fn from(list: Option<Vec<FieldManager>>) -> Self {
+        let by = |operation: &str| {
+            list.iter().flatten().any(|it| it.fields_v1.has_spec && &*it.operation == operation)
+        };
+        Self { by_server_side_apply: by("Apply"), by_update: by("Update") }
+    }
 }
 
 fn is_present<'de, D: Deserializer<'de>>(value: D) -> Result<bool, D::Error> {
@@ -237,6 +270,7 @@ pub struct ServiceSpec {
     /// `ClientIP` or `None`.
     pub session_affinity: Box<str>,
     pub session_affinity_config: Option<SessionAffinityConfig>,
+    pub external_traffic_policy: Option<Box<str>>,
     pub internal_traffic_policy: Option<Box<str>>,
     pub traffic_distribution: Option<Box<str>>,
 }
@@ -262,6 +296,7 @@ pub struct ServicePort {
     /// Empty means TCP.
     pub protocol: Box<str>,
     pub app_protocol: Box<str>,
+    pub node_port: Option<u16>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
@@ -307,6 +342,8 @@ pub struct SliceEndpoint {
     pub addresses: Vec<Box<str>>,
     pub hostname: Option<Box<str>>,
     pub conditions: SliceConditions,
+    #[serde(rename = "nodeName")]
+    pub node_name: Option<Box<str>>,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
@@ -354,6 +391,8 @@ pub struct PodStatus {
     pub phase: Box<str>,
     #[serde(rename = "podIPs")]
     pub addresses: Vec<PodAddress>,
+    #[serde(rename = "hostIP")]
+    pub host_ip: Option<IpAddr>,
     pub conditions: PodConditions,
 }
 
@@ -364,6 +403,8 @@ pub struct PodConditions {
     pub is_ready: bool,
     /// Set by the kubelet only.
     pub are_containers_ready: bool,
+    /// The pod has no network namespace, so an address in its status may have a new owner.
+    pub lacks_sandbox: bool,
 }
 
 #[derive(Deserialize)]
@@ -376,8 +417,14 @@ struct PodCondition {
 impl From<Option<Vec<PodCondition>>> for PodConditions {
     fn from(list: Option<Vec<PodCondition>>) -> Self {
         let list = list.unwrap_or_default();
-        let is = |kind: &str| list.iter().any(|it| &*it.kind == kind && &*it.status == "True");
-        Self { is_ready: is("Ready"), are_containers_ready: is("ContainersReady") }
+        let is = |kind: &str, status: &str| {
+            list.iter().any(|it| &*it.kind == kind && &*it.status == status)
+        };
+        Self {
+            is_ready: is("Ready", "True"),
+            are_containers_ready: is("ContainersReady", "True"),
+            lacks_sandbox: is("PodReadyToStartContainers", "False"),
+        }
     }
 }
 

@@ -27,6 +27,7 @@ use crate::provider::{Provider, RegistryEvent};
 mod callers;
 mod hosts;
 mod node_grace;
+mod node_ports;
 mod registry;
 mod routing;
 mod store;

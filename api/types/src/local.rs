@@ -1,7 +1,7 @@
 //! The `LocalTable` that gateways and DNS proxies get from their cluster's agent: endpoints and
 //! the identities of local callers. It never leaves the cluster.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::num::NonZeroU16;
 use std::sync::Arc;
@@ -14,10 +14,6 @@ use crate::format::Format;
 use crate::id::{AccountName, ClusterName, Namespace, ResourceName, ServiceName, ZoneName};
 use crate::resource::service::Transport;
 use crate::usage::EndpointUsage;
-
-mod fleet;
-
-pub use fleet::{EndpointProxy, FleetAccess};
 
 /// The local cluster's endpoints and callers. Unchanged entries are shared with the previous table.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,7 +33,17 @@ pub struct LocalTable {
     #[serde(default, skip_serializing_if = "is_default")]
     pub tls: Arc<TlsTable>,
     #[serde(default, skip_serializing_if = "is_default")]
-    pub fleet: Arc<FleetAccess>,
+    pub unidentified: UnidentifiedCallers,
+}
+
+/// What the agent knows about the source addresses that are not among the callers.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct UnidentifiedCallers {
+    /// The identities of pods that may be calling, but whose addresses are not known for certain.
+    pub pending: Arc<BTreeSet<LocalCaller>>,
+    /// The addresses that pods on the host network share. They never get an identity.
+    pub nodes: Arc<BTreeSet<IpAddr>>,
 }
 
 /// The delta between two tables of the same epoch.
@@ -54,8 +60,11 @@ pub struct LocalChange {
     /// The new one, if it has changed.
     #[serde(default, skip_serializing_if = "is_default")]
     pub tls: Option<Arc<TlsTable>>,
+    /// The fields of [`UnidentifiedCallers`] that have changed.
     #[serde(default, skip_serializing_if = "is_default")]
-    pub fleet: Option<Arc<FleetAccess>>,
+    pub pending: Option<Arc<BTreeSet<LocalCaller>>>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub nodes: Option<Arc<BTreeSet<IpAddr>>>,
 }
 
 impl LocalTable {
@@ -64,22 +73,11 @@ impl LocalTable {
         self.epoch > 0
     }
 
-    /// A copy for persisting: utilization is dropped, since it would be stale after a restart.
+    /// A copy for persisting, without what would be stale after a restart.
     #[must_use]
     pub fn without_usage(&self) -> Self {
-        Self { usage: BTreeMap::new(), ..self.clone() }
-    }
-
-    /// An older gateway would dial a proxied endpoint directly.
-    fn without_fleet(&self) -> Self {
-        let mut table = Self { fleet: Arc::default(), ..self.clone() };
-        for (service, proxied) in &self.fleet.proxied {
-            let Some(endpoints) = table.services.get_mut(service) else { continue };
-            let is_direct =
-                |it: &&LocalEndpoint| !it.targets().any(|(_, at)| proxied.contains_key(&at));
-            *endpoints = endpoints.iter().filter(is_direct).cloned().collect();
-        }
-        table
+        let (usage, unidentified) = Default::default();
+        Self { usage, unidentified, ..self.clone() }
     }
 
     /// A gateway without TLS to endpoints gets no port that a policy on its ServiceImport encrypts.
@@ -116,8 +114,9 @@ impl LocalTable {
         if reader < Format::NINTH && self.has_placement() {
             return Arc::new(self.without_placement()).for_reader(reader);
         }
-        if reader < Format::NINTH && !is_default(&self.fleet) {
-            return Arc::new(self.without_fleet()).for_reader(reader);
+        if reader < Format::NINTH && !is_default(&self.unidentified) {
+            let unidentified = UnidentifiedCallers::default();
+            return Arc::new(Self { unidentified, ..(*self).clone() }).for_reader(reader);
         }
         if reader < Format::SEVENTH && !self.usage.is_empty() {
             return Arc::new(self.without_usage()).for_reader(reader);
@@ -141,6 +140,7 @@ impl LocalCaller {
 
 impl LocalChange {
     pub fn between(before: &LocalTable, after: &LocalTable) -> Self {
+        let (old, new) = (&before.unidentified, &after.unidentified);
         Self {
             services: differences(&before.services, &after.services),
             callers: match Arc::ptr_eq(&before.callers, &after.callers) {
@@ -149,7 +149,8 @@ impl LocalChange {
             },
             usage: differences(&before.usage, &after.usage),
             tls: (before.tls != after.tls).then(|| after.tls.clone()),
-            fleet: (before.fleet != after.fleet).then(|| after.fleet.clone()),
+            pending: (old.pending != new.pending).then(|| new.pending.clone()),
+            nodes: (old.nodes != new.nodes).then(|| new.nodes.clone()),
         }
     }
 
@@ -162,7 +163,8 @@ impl LocalChange {
         }
         apply_delta(&mut after.usage, self.usage);
         after.tls = self.tls.unwrap_or(after.tls);
-        after.fleet = self.fleet.unwrap_or(after.fleet);
+        after.unidentified.pending = self.pending.unwrap_or(after.unidentified.pending);
+        after.unidentified.nodes = self.nodes.unwrap_or(after.unidentified.nodes);
         after
     }
 }
@@ -252,7 +254,7 @@ pub enum EndpointHealth {
 }
 
 /// The workload identity behind a local source address.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct LocalCaller {
     pub namespace: Namespace,

@@ -39,7 +39,6 @@ use crate::limits;
 use crate::subscribe::Backoff;
 use crate::transport;
 
-pub mod host;
 mod renewal;
 
 pub use renewal::{install, keep_renewed};
@@ -296,7 +295,6 @@ pub fn redeem<'a>(
             id: id.to_string(),
             address: address.to_owned(),
             format: Format::CURRENT.into(),
-            ..RedeemRequest::default()
         };
         let mut credentials = retry(|| {
             let mut client = client.clone();

@@ -168,10 +168,7 @@ impl ResourceApi for ResourceService {
     ) -> ApiResult<WriteResponse> {
         let checked = self.node.check_change(&context.user, &key, None)?;
         let precondition = combine_preconditions(&key, precondition, checked)?;
-        let warnings = super::fleet::revocation_warnings(&self.node, &key).await;
-        let mut written = write(&self.node, Action::Delete { key, precondition }, context).await?;
-        written.warnings.extend(warnings);
-        Ok(written)
+        write(&self.node, Action::Delete { key, precondition }, context).await
     }
 
     async fn release(

@@ -45,7 +45,7 @@ crds:
   # Use with `--skip-crds`: installs the Multi-Cluster Services API's CRDs only if they are missing,
   # and leaves existing ones alone. They are kept after an uninstall.
   ifMissing: false
-  # Installs and upgrades the CRDs of AccessPolicy, FailoverPolicy and TrafficPolicy, unless
+  # Installs and upgrades the CRDs of the policies, ServiceAlias and ExternalService, unless
   # something else installed them. They are kept after an uninstall.
   policies: true
 
@@ -94,11 +94,14 @@ gateway:
     annotations: {}
     loadBalancerClass: ""
     loadBalancerSourceRanges: []
+    # Local: only the gateway's own node accepts its traffic. Cluster: every node does.
+    externalTrafficPolicy: Local
     # The first gateway's node port; the others count up from it.
     nodePort: null
     # `loadBalancerIP`, `nodePort` and `annotations` of each gateway, in order.
     perGateway: []
-  # If the platform assigns no address: the `HOST:PORT` of each gateway, in order.
+  # If the platform assigns no address: the `HOST:PORT` of each gateway, in order. Without it, a
+  # NodePort gateway has the address of its node.
   advertise: []
   # Worker threads, 1 to 12; null for one per core that the container may use.
   workers: null
@@ -157,6 +160,8 @@ edge:
   # The existing namespaces in which the agent may read and write Secrets, to check certificates and
   # to copy those that a ReferenceGrant shares. Other namespaces' Secrets are mounted unchecked.
   secretNamespaces: []
+  # Copies `imagePullSecrets` for the Gateways in those namespaces, whose users can then read them.
+  copyImagePullSecrets: false
   # Fields of the edge's configuration file: for example {workers: 2}.
   config: {}
   resources:

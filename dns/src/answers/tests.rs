@@ -62,13 +62,13 @@ fn changes_are_visible_immediately() {
     let name = "books/names".parse().expect("a service name");
     names.set_table(Arc::new(rialto_types::local::LocalTable {
         tls: Default::default(),
-        fleet: Default::default(),
         cluster,
         epoch: 1,
         revision: 1,
         services: [(name, [].into())].into(),
         callers: Arc::default(),
         usage: Default::default(),
+        unidentified: Default::default(),
     }));
     assert_eq!(records(&mut answers, &names, &headless), Some(0));
     names.set_snapshot(Arc::new(Snapshot::from_entries(Revision::new(1, 8), [])));

@@ -339,13 +339,13 @@ fn table(cluster: ClusterName, origin: SocketAddr) -> LocalTable {
     };
     LocalTable {
         tls: Default::default(),
-        fleet: Default::default(),
         cluster,
         epoch: 1,
         revision: 1,
         services: [(service(), [endpoint].into())].into(),
         callers: Default::default(),
         usage: Default::default(),
+        unidentified: Default::default(),
     }
 }
 

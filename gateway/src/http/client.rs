@@ -10,7 +10,7 @@ use rialto_gateway_http::error::CodecError;
 use rialto_gateway_http::grpc;
 use rialto_gateway_http::head::RequestHead;
 use rialto_gateway_http::hop::ClientConnection;
-use rialto_routing::authorize::CallerInfo;
+use rialto_routing::authorize::{CallerInfo, pending};
 use rialto_types::error::Code;
 use tokio::time::timeout;
 
@@ -18,13 +18,14 @@ use super::alarm::LazyAlarm;
 use super::exchange::{ProxyRequest, RequestLimits, Truncation};
 use super::local_response::LocalResponse;
 use super::pipeline::{self, ClientInfo, Outcome, Request, RequestAbort, RequestIo, Stage};
+use super::policy::http_request;
 use super::stream_pool::StreamPool;
 use super::transport::{ChunkSink, ChunkSource};
 use super::{HttpContext, ResponseStatus};
 use crate::access_log::HttpRecord;
 use crate::limits;
 use crate::observe::FlowInfo;
-use crate::shared::Tables;
+use crate::shared::{CallerValidity, Tables};
 
 /// How to close a client's connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -153,7 +154,7 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
                 ((!is_reusable).then_some(close), status)
             }
             Err(RequestAbort::Local(reply)) => {
-                let reply = reply.for_caller(&flow.caller);
+                let reply = self.retryable_if_pending(reply, head, flow).for_caller(&flow.caller);
                 flow.record_failure(reply.code, reply.reason);
                 let is_sent = self.write(reply.encode(connection, Some(head))).await;
                 (after(is_sent), reply.status.into())
@@ -189,6 +190,31 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
                 (Some(CloseMode::Reset), ResponseStatus::default())
             }
         }
+    }
+
+    /// Clients retry a 503, and not a 403. It still counts as a denial.
+    fn retryable_if_pending(
+        &self,
+        reply: LocalResponse,
+        head: &RequestHead,
+        flow: &FlowInfo,
+    ) -> LocalResponse {
+        let (Tables { snapshot, local, .. }, service) = (&*self.tables, self.downstream.service);
+        if reply.code != Code::AccessDenied
+            || matches!(self.http.shared.tables.caller_validity(), CallerValidity::Expired { .. })
+            || !pending::may_become_allowed(
+                snapshot,
+                local,
+                &flow.caller,
+                service,
+                http_request(head, &[]),
+            )
+        {
+            return reply;
+        }
+        let text = "Kubernetes has not confirmed which pod has the caller's address yet; try again";
+        let retry_after_s = Some(limits::OVERLOADED_RETRY_AFTER_S);
+        LocalResponse { status: 503, text: text.into(), retry_after_s, ..reply }
     }
 
     /// Starts the flow for the next request, and returns it with the tables that apply to it.

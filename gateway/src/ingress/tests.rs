@@ -26,7 +26,6 @@ fn the_host_address_is_the_caller_address_that_is_local() {
     let own = IpAddr::V4(Ipv4Addr::LOCALHOST);
     let mut table = LocalTable {
         tls: Default::default(),
-        fleet: Default::default(),
         cluster: "east".parse().expect("a label"),
         epoch: 1,
         revision: 1,
@@ -36,6 +35,7 @@ fn the_host_address_is_the_caller_address_that_is_local() {
             .collect::<BTreeMap<_, _>>()
             .into(),
         usage: BTreeMap::new(),
+        unidentified: Default::default(),
     };
     assert_eq!(host_address(&table), None);
     std::sync::Arc::make_mut(&mut table.callers).insert(own, caller);

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use rialto_gateway_io::notify::wait_until;
-use rialto_routing::authorize::{self, CallerInfo};
+use rialto_routing::authorize::{self, CallerInfo, pending};
 use rialto_routing::runtime::{GatewayView, Runtime};
 use rialto_types::id::{ClusterName, ServiceName, SpiffeId};
 use rialto_types::local::LocalTable;
@@ -52,13 +52,13 @@ impl Tables {
     pub(crate) fn empty(cluster: ClusterName) -> Self {
         let local = LocalTable {
             tls: Default::default(),
-            fleet: Default::default(),
             cluster,
             epoch: 0,
             revision: 0,
             services: BTreeMap::new(),
             callers: Arc::default(),
             usage: BTreeMap::new(),
+            unidentified: Default::default(),
         };
         let local = Arc::new(local);
         Self { snapshot: Arc::default(), local, runtime: Runtime::default(), frontend: None }
@@ -143,6 +143,7 @@ impl TableStore {
         if self.with(routes) != routes(&tables) {
             self.snapshots.increment();
         }
+        self.unknown_sources.borrow_mut().forget_callers(&tables.local);
         self.current.replace(Rc::new(tables))
     }
 
@@ -178,7 +179,7 @@ impl TableStore {
 
     /// Waits until the local table has an identity for this source address. A pod may call before
     /// the agent has seen it. After a timeout, the flow continues without an identity.
-    pub(crate) async fn wait_for_caller(&self, source: IpAddr) {
+    pub(crate) async fn wait_for_caller(&self, source: IpAddr, service: &ServiceName) {
         // Only a gateway that has just started can expect its agent soon.
         if let CallerValidity::Expired { confirmed } = self.validity.get()
             && confirmed.elapsed() >= limits::CALLER_GRACE_MIN
@@ -186,7 +187,10 @@ impl TableStore {
             return;
         }
         let is_known = || self.new_caller(source).identity.is_some();
-        if is_known() || self.unknown_sources.borrow().contains(source, Instant::now()) {
+        if is_known()
+            || !self.with(|it| pending::is_worth_waiting(&it.snapshot, &it.local, source, service))
+            || self.unknown_sources.borrow_mut().renew(source, Instant::now())
+        {
             return;
         }
         if timeout(limits::CALLER_WAIT_MAX, wait_until(&self.changed, is_known)).await.is_err() {

@@ -64,9 +64,6 @@ impl Worker {
             return frontend.accept_connection(&self.http, client, guard);
         }
         let worker = Rc::clone(self);
-        if client.is_from_machine() {
-            return shared.flows.spawn(worker.serve_machine(client, guard));
-        }
         if let Some(tls) = self.caller_tls.clone().filter(|_| client.port == BY_SERVER_NAME) {
             return shared.flows.spawn(async move {
                 tls.serve(&worker.shared, client, async |it| worker.serve_workload(it).await).await;
@@ -82,14 +79,14 @@ impl Worker {
         }
     }
 
-    pub(super) async fn serve_workload(&self, mut client: Downstream) {
+    async fn serve_workload(&self, mut client: Downstream) {
         let Self { shared, http, detector, .. } = self;
         // A pooled client looks up no name before its next request, however late that comes.
         let _call = shared.begin_call(&client.service);
         // Only in Kubernetes: pods come and go constantly, while a static file lists its
         // callers in advance.
         if self.capture == CaptureMode::Ports && client.identity.is_none() {
-            shared.tables.wait_for_caller(client.source.ip()).await;
+            shared.tables.wait_for_caller(client.source.ip(), &client.service).await;
         }
         let mut protocol = detector.detect(shared, &client).await;
         loop {
@@ -209,7 +206,7 @@ pub(super) fn spawn_udp(
         let state = Rc::clone(&shared);
         shared.flows.spawn(async move {
             if capture == CaptureMode::Ports {
-                state.tables.wait_for_caller(client.source).await;
+                state.tables.wait_for_caller(client.source, &client.service).await;
             }
             udp::outbound::serve(&state, client, None).await;
         });

@@ -275,10 +275,21 @@ async fn a_flow_waits_a_limited_time_for_its_caller_to_be_identified() {
         let outsider = Ipv4Addr::new(10, 1, 0, 3);
         // All times below are those of the paused clock.
         tokio::time::pause();
+        let (name, began) = (service(), Instant::now());
+        worker.shared.tables.wait_for_caller(outsider.into(), &name).await;
+        assert_eq!(began.elapsed(), Duration::ZERO, "no pod starts, and no policy applies");
+        let mut starting = world.table("east");
+        let node = IpAddr::from([10, 0, 0, 1]);
+        starting.unidentified.pending = Arc::new(starting.callers.values().cloned().collect());
+        starting.unidentified.nodes = Arc::new([node].into());
+        let local = Arc::new(starting.clone());
+        worker.apply_tables(Tables { local, ..worker.shared.tables.with(Tables::clone) });
+        worker.shared.tables.wait_for_caller(node, &name).await;
+        assert_eq!(began.elapsed(), Duration::ZERO, "a node never gets an identity");
         let reported = async {
             let never = std::future::pending::<()>();
             timeout(limits::CALLER_WAIT_MAX / 2, never).await.expect_err("it never comes");
-            let mut table = world.table("east");
+            let mut table = starting;
             let caller = table.callers[&IpAddr::V4(Ipv4Addr::LOCALHOST)].clone();
             Arc::make_mut(&mut table.callers).insert(known.into(), caller);
             worker.apply_tables(Tables {
@@ -287,17 +298,17 @@ async fn a_flow_waits_a_limited_time_for_its_caller_to_be_identified() {
             });
         };
         let began = Instant::now();
-        tokio::join!(worker.shared.tables.wait_for_caller(known.into()), reported);
+        tokio::join!(worker.shared.tables.wait_for_caller(known.into(), &name), reported);
         assert!(began.elapsed() < limits::CALLER_WAIT_MAX, "{:?}", began.elapsed());
 
         let began = Instant::now();
-        worker.shared.tables.wait_for_caller(outsider.into()).await;
+        worker.shared.tables.wait_for_caller(outsider.into(), &name).await;
         let waited = began.elapsed();
         assert!(waited >= limits::CALLER_WAIT_MAX, "{waited:?}");
         assert!(waited < 2 * limits::CALLER_WAIT_MAX, "{waited:?}");
         // The next connection from the same address does not wait again.
         let began = Instant::now();
-        worker.shared.tables.wait_for_caller(outsider.into()).await;
+        worker.shared.tables.wait_for_caller(outsider.into(), &name).await;
         assert_eq!(began.elapsed(), Duration::ZERO);
     })
     .await;

@@ -147,13 +147,13 @@ impl ClusterFixture {
         let services = self.services.iter().map(|home| (home.name(), [home.endpoint()].into()));
         let table = LocalTable {
             tls: Default::default(),
-            fleet: Default::default(),
             cluster: east(),
             epoch: 1,
             revision: 1,
             services: services.collect(),
             callers: Default::default(),
             usage: Default::default(),
+            unidentified: Default::default(),
         };
         DiskCache::new(data, "local")
             .store(&Table::from_table(&table).encode_to_vec())

@@ -36,11 +36,17 @@ pub(super) struct LocalService {
 pub struct AliasedServices {
     names: watch::Sender<AliasedNames>,
     objects: watch::Sender<Arc<LocalObjects>>,
+    failing_over: watch::Sender<AliasedNames>,
 }
 
 impl AliasedServices {
     pub fn names(&self) -> watch::Receiver<AliasedNames> {
         self.names.subscribe()
+    }
+
+    /// The Services that lead to the gateways now.
+    pub fn failing_over(&self) -> watch::Receiver<AliasedNames> {
+        self.failing_over.subscribe()
     }
 
     pub fn publish(
@@ -50,7 +56,10 @@ impl AliasedServices {
         own_namespace: &str,
     ) {
         let names = self.names.borrow().clone();
-        send_if_changed(&self.objects, Arc::new(select(names, services, slices, own_namespace)));
+        let objects = select(names, services, slices, own_namespace);
+        let diverted = objects.iter().filter(|(_, it)| it.own_slice.is_some());
+        send_if_changed(&self.failing_over, diverted.map(|(name, _)| name.clone()).collect());
+        send_if_changed(&self.objects, Arc::new(objects));
     }
 
     pub(super) fn set_names(&self, names: AliasedNames) {
@@ -67,6 +76,7 @@ pub fn is_placeholder(service: &Service) -> bool {
     let Service { metadata, spec, .. } = service;
     let is_taken = spec.has_selector
         || metadata.annotations.is_applied
+        || metadata.spec_owners.by_server_side_apply
         || !matches!(&*spec.kind, "" | "ClusterIP");
     metadata.labels.contains_key(LABEL) && !is_taken
 }

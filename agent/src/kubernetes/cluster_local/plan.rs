@@ -10,6 +10,7 @@ use rialto_types::snapshot::ServiceEntry;
 use serde_json::{Value, json};
 
 use super::observe::{LABEL, LocalObjects, LocalService, is_placeholder};
+use crate::kubernetes::mcs::MANAGER;
 use crate::kubernetes::object::{Service, ServicePort, SliceEndpoint, SlicePort};
 
 /// Differs from the manager of imports' slices, which deletes the slices that it does not know.
@@ -108,6 +109,16 @@ fn plan_service(
         return Some(Write::Patch { path, patch: json!({"metadata": metadata}) });
     }
     let Some(ports) = ports else { return Some(Write::Delete { path, version }) };
+    if ports == live.spec.ports && live.metadata.spec_owners.by_update {
+        // A server-side apply conflicts with every owned field, and with all fields of an object
+        // without managers. So the agent keeps only its label.
+        let manager = json!({
+            "manager": MANAGER, "operation": "Update", "apiVersion": "v1", "fieldsType": "FieldsV1",
+            "fieldsV1": {"f:metadata": {"f:labels": {format!("f:{LABEL}"): {}}}},
+        });
+        let metadata = json!({"resourceVersion": version, "managedFields": [manager]});
+        return Some(Write::Patch { path, patch: json!({"metadata": metadata}) });
+    }
     let patch =
         json!({"metadata": {"resourceVersion": version}, "spec": {"ports": ports_json(&ports)}});
     (ports != live.spec.ports).then_some(Write::Patch { path, patch })
@@ -136,11 +147,13 @@ fn plan_slice(
     }) {
         return None;
     }
-    let endpoints = endpoints.iter().map(|SliceEndpoint { addresses, conditions: it, .. }| {
-        let conditions =
-            json!({"ready": it.ready, "serving": it.serving, "terminating": it.terminating});
-        json!({"addresses": addresses, "conditions": conditions})
-    });
+    let endpoints =
+        endpoints.iter().map(|SliceEndpoint { addresses, conditions: it, node_name, .. }| {
+            let conditions =
+                json!({"ready": it.ready, "serving": it.serving, "terminating": it.terminating});
+            // With `externalTrafficPolicy: Local`, a node uses only the endpoints that name it.
+            json!({"addresses": addresses, "conditions": conditions, "nodeName": node_name})
+        });
     let ports =
         ports.iter().map(|it| json!({"name": it.name, "port": it.port, "protocol": it.protocol}));
     let slice = format!("{}-rialto-gateways", name.name);
@@ -181,7 +194,7 @@ fn placeholder_ports(entry: &ServiceEntry) -> Vec<ServicePort> {
         let name = port.name.as_ref().map(ToString::to_string);
         let name = name.or_else(|| has_several.then(made_up)).unwrap_or_default();
         let (name, protocol) = (name.into(), protocol.into());
-        ServicePort { name, port: port.port.get(), protocol, app_protocol: Box::default() }
+        ServicePort { name, port: port.port.get(), protocol, ..ServicePort::default() }
     };
     exported_ports(entry).map(port).collect()
 }

@@ -21,6 +21,8 @@ pub(super) enum EdgeKind {
     Namespace,
     ConfigMap,
     Secret,
+    /// The agent's copy of an image pull Secret.
+    PullSecret,
     ServiceAccount,
     Service,
     PodDisruptionBudget,
@@ -31,8 +33,9 @@ const GATEWAY_API: &str = "/apis/gateway.networking.k8s.io/v1";
 
 impl EdgeKind {
     /// The kinds that the agent creates for a Gateway.
-    pub(super) const OWNED: [Self; 5] = [
+    pub(super) const OWNED: [Self; 6] = [
         Self::Secret,
+        Self::PullSecret,
         Self::ServiceAccount,
         Self::Service,
         Self::PodDisruptionBudget,
@@ -49,7 +52,7 @@ impl EdgeKind {
             Self::BackendTlsPolicy => ("BackendTLSPolicy", GATEWAY_API, "backendtlspolicies"),
             Self::Namespace => ("Namespace", "/api/v1", "namespaces"),
             Self::ConfigMap => ("ConfigMap", "/api/v1", "configmaps"),
-            Self::Secret => ("Secret", "/api/v1", "secrets"),
+            Self::Secret | Self::PullSecret => ("Secret", "/api/v1", "secrets"),
             Self::ServiceAccount => ("ServiceAccount", "/api/v1", "serviceaccounts"),
             Self::Service => ("Service", "/api/v1", "services"),
             Self::PodDisruptionBudget => {
@@ -103,6 +106,10 @@ impl Source {
             | EdgeKind::Namespace => "",
             EdgeKind::ConfigMap => "labelSelector=rialto.dev/edge-parameters&",
             EdgeKind::Secret => "fieldSelector=type%3Dkubernetes.io/tls&",
+            EdgeKind::PullSecret => {
+                "fieldSelector=type%3Dkubernetes.io/dockerconfigjson&\
+                 labelSelector=app.kubernetes.io/name%3Drialto-edge&"
+            }
             EdgeKind::ServiceAccount
             | EdgeKind::Service
             | EdgeKind::PodDisruptionBudget
@@ -118,6 +125,7 @@ impl Source {
             may_be_forbidden: matches!(
                 self.kind,
                 EdgeKind::Secret
+                    | EdgeKind::PullSecret
                     | EdgeKind::PodDisruptionBudget
                     | EdgeKind::ListenerSet
                     | EdgeKind::BackendTlsPolicy
@@ -188,6 +196,8 @@ pub(super) struct EdgeCache {
     unlisted: BTreeSet<Source>,
     /// The namespaces whose Secrets were listed.
     secret_namespaces: BTreeSet<Box<str>>,
+    /// The contents of `pullSecretFiles`.
+    pub(super) pull_secrets: Vec<Vec<u8>>,
 }
 
 impl EdgeCache {
@@ -205,12 +215,17 @@ impl EdgeCache {
             EdgeKind::Deployment,
         ];
         let cluster_wide = cluster_wide.map(|kind| Source { kind, namespace: Box::default() });
-        let secrets = secret_namespaces.iter().map(|namespace| Source {
-            kind: EdgeKind::Secret,
-            namespace: namespace.as_str().into(),
+        let secrets = secret_namespaces.iter().flat_map(|namespace| {
+            [EdgeKind::Secret, EdgeKind::PullSecret]
+                .map(|kind| Source { kind, namespace: namespace.as_str().into() })
         });
         let unlisted = secrets.chain(cluster_wide).collect();
-        Self { objects: BTreeMap::new(), unlisted, secret_namespaces: BTreeSet::new() }
+        Self {
+            objects: BTreeMap::new(),
+            unlisted,
+            secret_namespaces: BTreeSet::new(),
+            pull_secrets: Vec::new(),
+        }
     }
 
     pub(super) fn unlisted(&self) -> Vec<Source> {

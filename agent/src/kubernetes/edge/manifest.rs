@@ -2,8 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::time::Duration;
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use rialto_types::duration;
 use rialto_types::edge::{EdgeTable, GATEWAY_GROUP, GatewaySpec, ObjectName};
 use rialto_types::id::{ClusterName, GatewayName, Namespace};
@@ -45,6 +48,8 @@ pub struct EdgePodsConfig {
     pub disruption_budget: bool,
     /// The namespaces in which the agent may read and write Secrets.
     pub secret_namespaces: Vec<Namespace>,
+    /// Registry credentials (`.dockerconfigjson`) to copy for the Gateways in those namespaces.
+    pub pull_secret_files: Vec<PathBuf>,
 }
 
 impl EdgePodsConfig {
@@ -129,6 +134,17 @@ impl Manifests<'_> {
             "metadata": metadata,
             "type": "kubernetes.io/tls",
             "data": {"tls.crt": source.data.get("tls.crt"), "tls.key": source.data.get("tls.key")},
+        })
+    }
+
+    /// A pod pulls its image only with Secrets of its own namespace.
+    pub(super) fn pull_secret(&self, index: usize, credentials: &[u8]) -> Value {
+        json!({
+            "apiVersion": "v1",
+            "kind": "Secret",
+            "metadata": self.metadata(&format!("{}-pull-{index}", edge_object_name(self.name))),
+            "type": "kubernetes.io/dockerconfigjson",
+            "data": {".dockerconfigjson": STANDARD.encode(credentials)},
         })
     }
 

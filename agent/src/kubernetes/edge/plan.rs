@@ -78,7 +78,16 @@ pub(super) fn build(
                 || mounted_secrets(&actual.spec) != mounted_secrets(&planned["spec"])
         });
         let attached_sets = compiled.listener_sets.values().filter(|it| it.is_accepted()).count();
-        let workload = Workload { deployment, service, is_outdated, failure, attached_sets };
+        let needs_pull_secrets = context.config.pod.contains_key("imagePullSecrets")
+            && !copies_pull_secrets(cache, &name);
+        let workload = Workload {
+            deployment,
+            service,
+            is_outdated,
+            needs_pull_secrets,
+            failure,
+            attached_sets,
+        };
         plan.add_set_statuses(cache, compiled, &workload, now);
         let status = gateway_status(object, &compiled.status, &workload, now);
         plan.add_status(EdgeKind::Gateway, object, status);
@@ -164,13 +173,27 @@ fn objects<'a>(
     if context.config.disruption_budget {
         objects.push((EdgeKind::PodDisruptionBudget, manifests.disruption_budget()));
     }
-    objects.push((EdgeKind::Deployment, manifests.deployment(secrets, context)));
+    let mut deployment = manifests.deployment(secrets, context);
+    if copies_pull_secrets(cache, manifests.name) {
+        let mut names = Vec::new();
+        for (index, credentials) in cache.pull_secrets.iter().enumerate() {
+            let copy = manifests.pull_secret(index, credentials);
+            names.push(json!({"name": copy["metadata"]["name"]}));
+            objects.push((EdgeKind::PullSecret, copy));
+        }
+        deployment["spec"]["template"]["spec"]["imagePullSecrets"] = names.into();
+    }
+    objects.push((EdgeKind::Deployment, deployment));
     let with_path = |(kind, object): (EdgeKind, Value)| {
         let name = object["metadata"]["name"].as_str().unwrap_or_default();
         let path = kind.path(namespace.as_str(), name);
         (path, object)
     };
     (objects.into_iter().map(with_path).collect(), uncopied)
+}
+
+fn copies_pull_secrets(cache: &EdgeCache, gateway: &GatewayName) -> bool {
+    !cache.pull_secrets.is_empty() && cache.reads_secrets_of(&gateway.namespace)
 }
 
 /// Copies that are no longer granted or used, and the objects of a Gateway that moved to another

@@ -65,6 +65,8 @@ pub(super) struct Workload<'a> {
     pub(super) service: Option<&'a EdgeObject>,
     /// Whether the Deployment, or its status, is from before the latest change of certificates.
     pub(super) is_outdated: bool,
+    /// Whether its pods name image pull Secrets that the agent does not copy.
+    pub(super) needs_pull_secrets: bool,
     /// Why one of its objects cannot be written.
     pub(super) failure: Option<String>,
     pub(super) attached_sets: usize,
@@ -116,7 +118,9 @@ fn status_with_listeners(
     let addresses = workload.service.map(addresses).unwrap_or_default();
     let mut own = compiled.conditions.clone();
     let programmed = own.iter_mut().find(|it| it.kind == ConditionKind::Programmed && it.is_true);
-    if let Some((programmed, (reason, message))) = programmed.zip(obstacle(workload, &addresses)) {
+    if let Some((programmed, (reason, message))) =
+        programmed.zip(obstacle(object, workload, &addresses))
+    {
         *programmed = Condition::unmet(ConditionKind::Programmed, reason, message);
     }
     let listener = |listener: &ListenerStatus| {
@@ -145,17 +149,29 @@ pub(super) fn is_programmed(gateway: &EdgeObject) -> bool {
 
 /// Why a Gateway with a table does not serve it. The message has no count, which would change the
 /// status whenever a pod restarts.
-fn obstacle(workload: &Workload<'_>, addresses: &[Value]) -> Option<(Reason, String)> {
+fn obstacle(
+    object: &EdgeObject,
+    workload: &Workload<'_>,
+    addresses: &[Value],
+) -> Option<(Reason, String)> {
     let count = |field: &str| workload.deployment.and_then(|it| it.status[field].as_u64());
     let [ready, all, updated] =
         ["readyReplicas", "replicas", "updatedReplicas"].map(|it| count(it).unwrap_or(0));
     if let Some(failure) = &workload.failure {
         Some((Reason::Invalid, failure.clone()))
+    } else if ready == 0 && workload.needs_pull_secrets {
+        let message = "no pod of the Gateway's Deployment is ready yet; they need the chart's \
+                       `imagePullSecrets` in this namespace: create them, or set \
+                       `edge.copyImagePullSecrets` and list it in `edge.secretNamespaces`";
+        Some((Reason::Pending, message.into()))
     } else if ready == 0 {
         Some((Reason::Pending, "no pod of the Gateway's Deployment is ready yet".into()))
     } else if workload.is_outdated || ready <= all.saturating_sub(updated) {
         let message = "the earlier pods serve, without certificates that were added since; no new \
                        pod is ready yet, and it needs the control plane to start";
+        Some((Reason::Pending, message.into()))
+    } else if all > updated && !is_programmed(object) {
+        let message = "some earlier pods still serve, without certificates that were added since";
         Some((Reason::Pending, message.into()))
     } else if addresses.is_empty() {
         let message = "the Gateway's Service has no address yet; in a cluster without load \

@@ -65,8 +65,9 @@ fn a_status_is_written_on_transitions_only_and_keeps_other_conditions() {
     assert_eq!(reason(&status(&cache), "Programmed"), "Programmed");
     assert_eq!(status(&cache)["addresses"], json!([{"type": "IPAddress", "value": "192.0.2.1"}]));
 
-    for (ready, expected) in [(2, "Pending"), (3, "Programmed")] {
-        deployment["status"] = json!({"replicas": 3, "updatedReplicas": 1, "readyReplicas": ready});
+    for (ready, updated, expected) in [(2, 1, "Pending"), (3, 1, "Pending"), (2, 3, "Programmed")] {
+        deployment["status"] =
+            json!({"replicas": 3, "updatedReplicas": updated, "readyReplicas": ready});
         put(&mut cache, EdgeKind::Deployment, deployment.clone());
         assert_eq!(reason(&status(&cache), "Programmed"), expected);
     }
@@ -168,6 +169,32 @@ fn a_disruption_budget_covers_the_pods_of_one_gateway() {
     let objects = objects(&planned_with(&cache, &config, 0));
     assert_eq!(kinds(&objects[2..]), ["PodDisruptionBudget", "Deployment"]);
     assert_eq!(objects[2]["spec"]["selector"], objects[3]["spec"]["selector"]);
+}
+
+#[test]
+fn pull_secrets_are_copied_only_into_listed_namespaces_and_deleted_when_unused() {
+    let config = json!({"pod": {"imagePullSecrets": [{"name": "registry"}]}});
+    let config = serde_json::from_value(config).expect("valid");
+    let [unlisted, mut listed] = ["other", "shop"].map(|namespace| {
+        let mut cache = cluster(&[namespace]);
+        let mut object = gateway(json!({}));
+        object["spec"]["listeners"] = json!([{"name": "http", "port": 80, "protocol": "HTTP"}]);
+        put(&mut cache, EdgeKind::Gateway, object);
+        cache.pull_secrets = vec![b"{}".to_vec()];
+        cache
+    });
+    let plan = planned_with(&unlisted, &config, 0);
+    assert!(!kinds(&objects(&plan)).contains(&"Secret"));
+    assert!(plan.statuses[GATEWAY].to_string().contains("edge.copyImagePullSecrets"));
+
+    let [_, _, copy, deployment]: [Value; 4] =
+        objects(&planned_with(&listed, &config, 0)).try_into().expect("four");
+    let named = &deployment["spec"]["template"]["spec"]["imagePullSecrets"];
+    assert_eq!(*named, json!([{"name": copy["metadata"]["name"]}]));
+    put(&mut listed, EdgeKind::PullSecret, copy);
+    assert!(planned(&listed, 0).obsolete.is_empty());
+    listed.pull_secrets.clear();
+    assert_eq!(planned(&listed, 0).obsolete.len(), 1);
 }
 
 #[test]

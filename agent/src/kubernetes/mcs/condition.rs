@@ -8,7 +8,7 @@ use super::{ExportState, ExportValidity};
 use crate::kubernetes::condition::ConditionSpec;
 
 /// Returns the conditions of a ServiceExport of `cluster`. `entry` is the control plane's merge of
-/// all exports, and `refusal` is its reason for ignoring those in this namespace.
+/// all exports, and `refusal` is why it does not have this one.
 pub(super) fn for_export(
     state: &ExportState,
     entry: Option<&ImportEntry>,
@@ -23,7 +23,7 @@ pub(super) fn for_export(
         ]
     };
     match &state.validity {
-        ExportValidity::Valid => {}
+        ExportValidity::Valid | ExportValidity::ExcessPorts(_) => {}
         ExportValidity::NoService => {
             return invalid("NoService", "there is no Service of this name in the namespace");
         }
@@ -45,7 +45,12 @@ pub(super) fn for_export(
         let message = "the control plane has not confirmed the export yet".into();
         return vec![valid, ConditionSpec::new("Ready", false, "Pending", message)];
     };
-    vec![valid, ready_condition(entry, served), conflict_condition(entry)]
+    let mut ready = ready_condition(entry, served);
+    if let ExportValidity::ExcessPorts(ports) = &state.validity {
+        let separator = if ready.message.is_empty() { "" } else { "; " };
+        ready.message += &format!("{separator}split the Service to export {ports}");
+    }
+    vec![valid, ready, conflict_condition(entry)]
 }
 
 fn ready_condition(entry: &ImportEntry, served: &[ImportPort]) -> ConditionSpec {

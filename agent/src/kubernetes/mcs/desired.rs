@@ -79,8 +79,7 @@ pub(super) fn build(
     }
     for (name, state) in exports {
         let entry = snapshot.imports.get(name);
-        let claims =
-            condition::for_export(state, entry, &names.cluster, refused.reason(&name.namespace));
+        let claims = condition::for_export(state, entry, &names.cluster, refused.reason(name));
         desired.exports.insert(name.clone(), claims);
     }
     desired

@@ -61,6 +61,19 @@ impl NodeGrace {
         ready.flat_map(|pod| pod.status.addresses.iter().map(|address| address.ip)).collect()
     }
 
+    /// The nodes that Kubernetes has lost; none while node status is distrusted. Their pods stay
+    /// in the API for minutes or for ever, with addresses that other pods may get.
+    pub(super) fn lost_nodes(&self, pods: &HashMap<ObjectKey, Pod>) -> BTreeSet<Box<str>> {
+        let marked = pods.values().filter(|pod| self.until.is_none() && is_marked_lost(pod));
+        let mut lost: BTreeSet<_> = marked.map(|pod| pod.spec.node_name.clone()).collect();
+        if !lost.is_empty() {
+            for pod in pods.values().filter(|pod| pod.status.conditions.is_ready) {
+                lost.remove(&pod.spec.node_name);
+            }
+        }
+        lost
+    }
+
     /// When the grace period ends, if one is running.
     pub(super) fn deadline(&self) -> Option<Instant> {
         self.until

@@ -10,6 +10,7 @@ use rialto_types::local::LocalCaller;
 use rialto_types::report::{ReportedExport, VirtualIps};
 use rialto_types::resource::import;
 use rialto_types::resource::service::AppProtocol;
+use rialto_types::text::abbreviate;
 
 use crate::config::AgentMode;
 use crate::kubernetes::cluster_local::is_placeholder;
@@ -24,7 +25,7 @@ use crate::provider::address::{self, Loopback};
 use crate::provider::{Registry, RegistryEndpoint, RegistryError, RegistryPort, RegistryService};
 
 /// The label by which the chart marks the Service of one gateway; its value is the gateway's id.
-const GATEWAY_LABEL: &str = "rialto.dev/gateway";
+pub(super) const GATEWAY_LABEL: &str = "rialto.dev/gateway";
 
 /// The host names of load balancers, each with the port of a gateway behind it.
 pub(super) type WantedHosts = BTreeMap<Box<str>, u16>;
@@ -189,7 +190,9 @@ pub(super) fn export_states(
             (Err(error), _) => ExportValidity::InvalidAnnotation(error.clone()),
             (_, None) => ExportValidity::NoService,
             (_, Some(service)) if is_external_name(service) => ExportValidity::InvalidServiceType,
-            (_, Some(_)) => ExportValidity::Valid,
+            (_, Some(service)) => {
+                excess_ports(service).map_or(ExportValidity::Valid, ExportValidity::ExcessPorts)
+            }
         };
         let deny_direct = options.unwrap_or_default().deny_direct;
         let generation = export.metadata.generation;
@@ -197,6 +200,30 @@ pub(super) fn export_states(
         Some((service_name(key)?, ExportState { validity, generation, conditions, deny_direct }))
     };
     exports.iter().filter_map(state).collect()
+}
+
+/// For each exported Service with too many ports, those that are left out.
+pub(super) fn excess_port_reasons(sources: &RegistryInputs<'_>) -> BTreeSet<String> {
+    let reasons = sources.services.iter().filter_map(|(key, service)| {
+        let ports = excess_ports(service).filter(|_| sources.exports.contains_key(key))?;
+        Some(format!("of Service {}/{}, {ports}", key.0, key.1))
+    });
+    reasons.collect()
+}
+
+fn excess_ports(object: &Service) -> Option<String> {
+    let max = limits::PORTS_PER_SERVICE_MAX;
+    object.spec.ports.get(max)?;
+    let excess: Vec<u16> = supported_ports(object).skip(max).map(|port| port.port).collect();
+    let names = abbreviate(&excess, limits::FINDING_ITEMS_MAX);
+    (!excess.is_empty()).then(|| format!("the ports beyond the limit of {max}: {names}"))
+}
+
+fn supported_ports(object: &Service) -> impl Iterator<Item = &ServicePort> {
+    let of = |wanted: &'static str| {
+        object.spec.ports.iter().filter(move |port| protocol(&port.protocol) == wanted)
+    };
+    of("TCP").chain(of("UDP"))
 }
 
 fn is_external_name(object: &Service) -> bool {
@@ -217,10 +244,7 @@ fn convert_service(
     // An export with a misspelled `disable-failover` must not take calls meant for other data.
     let options = export.and_then(|export| export.metadata.annotations.options().ok());
     let export = export.filter(|_| options.is_some());
-    let of = |wanted: &'static str| {
-        object.spec.ports.iter().filter(move |port| protocol(&port.protocol) == wanted)
-    };
-    let carried = of("TCP").chain(of("UDP"));
+    let carried = supported_ports(object);
     let carried: Vec<&ServicePort> = carried.take(limits::PORTS_PER_SERVICE_MAX).collect();
     let ports: Vec<RegistryPort> =
         carried.iter().filter_map(|port| self::convert_port(port)).collect();

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 use super::callers::CallerIndex;
 use super::node_grace::NodeGrace;
 use super::registry::{self, AgentContext, Dirty, RegistryInputs, ResolvedHosts, ServiceCache};
-use super::routing;
+use super::{node_ports, routing};
 use crate::kubernetes::cluster_local::AliasedServices;
 use crate::kubernetes::mcs::Exports;
 use crate::kubernetes::object::{EndpointSlice, Namespace, ObjectKey, Pod, Service, ServiceExport};
@@ -227,10 +227,16 @@ impl ObjectCache {
         };
         self.converted.refresh(&sources, &self.dirty);
         self.dirty = Dirty::default();
+        self.callers.handle_lost_nodes(self.node_grace.lost_nodes(pods), pods);
+        let unidentified = self.callers.unidentified(pods);
         let built = registry::build(&sources, &self.converted, self.callers.callers());
-        let skipped = self.unreadable.values().flatten().cloned().collect();
+        let unreadable = self.unreadable.values().flatten().cloned();
+        let skipped = unreadable.chain(registry::excess_port_reasons(&sources)).collect();
         let routing = routing::for_terminating_gateways(&sources, pods);
-        Some(built.map(|registry| Registry { skipped, routing, ..registry }))
+        Some(built.map(|mut registry| {
+            node_ports::follow_pods(&sources, pods, &mut registry.gateways);
+            Registry { unidentified, skipped, routing, ..registry }
+        }))
     }
 }
 

@@ -37,13 +37,13 @@ fn table(revision: u64) -> impl Strategy<Value = LocalTable> {
     let services = btree_map(service(), endpoints, 0..6);
     (services, vec(caller(), 0..8)).prop_map(move |(services, callers)| LocalTable {
         tls: Default::default(),
-        fleet: Default::default(),
         cluster: "east".parse().expect("a label"),
         epoch: 1,
         revision,
         services,
         callers: Arc::new(callers.into_iter().collect()),
         usage: BTreeMap::new(),
+        unidentified: Default::default(),
     })
 }
 
@@ -96,15 +96,28 @@ fn an_older_gateway_treats_callers_it_cannot_parse_as_anonymous() {
     let callers = BTreeMap::from([(known, caller("web")), (dotted, caller("web.v2"))]);
     let table = Arc::new(LocalTable {
         tls: Default::default(),
-        fleet: Default::default(),
         cluster: "east".parse().expect("a label"),
         epoch: 1,
         revision: 1,
         services: BTreeMap::new(),
         callers: Arc::new(callers),
         usage: BTreeMap::new(),
+        unidentified: Default::default(),
     });
     assert_eq!(table.clone().for_reader(Format::CURRENT), table);
     let older = table.for_reader(Format::FIRST);
     assert_eq!(older.callers.keys().collect::<Vec<_>>(), [&known]);
+}
+
+#[test]
+fn unidentified_callers_travel_in_deltas_and_reach_no_older_reader_or_disk() {
+    let empty = r#"{"cluster": "east", "epoch": 1, "revision": 1, "services": {}, "callers": {}}"#;
+    let before: LocalTable = serde_json::from_str(empty).expect("a table");
+    let text = r#"{"pending": [{"namespace": "shop", "account": "web"}], "nodes": ["10.0.0.1"]}"#;
+    let after =
+        LocalTable { unidentified: serde_json::from_str(text).expect("valid"), ..before.clone() };
+    assert_eq!(LocalChange::between(&before, &after).apply(&before, 1), after);
+    assert_eq!(LocalChange::between(&after, &before).apply(&after, 1), before);
+    assert_eq!(after.without_usage(), before);
+    assert_eq!(*Arc::new(after).for_reader(Format::EIGHTH), before);
 }

@@ -267,13 +267,13 @@ fn empty_table(cluster: ClusterName) -> LocalTable {
     let callers = Arc::default();
     LocalTable {
         tls: Default::default(),
-        fleet: Default::default(),
         cluster,
         epoch: 1,
         revision: 1,
         services,
         callers,
         usage: BTreeMap::new(),
+        unidentified: Default::default(),
     }
 }
 

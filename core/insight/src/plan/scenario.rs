@@ -140,13 +140,13 @@ impl<'a> Scenario<'a> {
         let endpoints: Arc<[LocalEndpoint]> = (0..total).map(endpoint).collect();
         LocalTable {
             tls: Default::default(),
-            fleet: Default::default(),
             cluster: cluster.clone(),
             epoch: 1,
             revision: 1,
             services: BTreeMap::from([(backend.service.clone(), endpoints)]),
             callers: Arc::default(),
             usage: BTreeMap::new(),
+            unidentified: Default::default(),
         }
     }
 }

@@ -22,6 +22,7 @@ use rialto_types::edge::{
     Gateway, GatewayParentRef, GatewayStatus, ListenerSet, ListenerStatus, ObjectName, Reason,
     ReferenceGrant, RouteKey, RouteKind, RouteParentStatus,
 };
+use rialto_types::id::ServiceName;
 use rialto_types::map::Map;
 
 use super::inputs::{EdgeInputs, PortsByService};
@@ -69,6 +70,7 @@ pub struct EdgeCompiler {
     /// What the routes were compiled against.
     services: PortsByService,
     imports: Option<PortsByService>,
+    failing_over: BTreeSet<ServiceName>,
     grants: Vec<ReferenceGrant>,
     gateways: Vec<Gateway>,
     listener_sets: Vec<ListenerSet>,
@@ -134,8 +136,10 @@ impl EdgeCompiler {
         if (services, imports, grants, gateways)
             != (&self.services, &self.imports, &self.grants, &self.gateways)
             || *listener_sets != self.listener_sets
+            || inputs.failing_over != self.failing_over
         {
             *self = Self {
+                failing_over: inputs.failing_over.clone(),
                 grants: grants.clone(),
                 gateways: gateways.clone(),
                 listener_sets: listener_sets.clone(),

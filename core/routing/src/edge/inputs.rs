@@ -1,6 +1,6 @@
 //! What the agent has read for its edges, from Kubernetes or from files.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use rialto_types::edge::{
@@ -31,6 +31,8 @@ pub struct EdgeInputs {
     /// The services that the cluster imports, with their ports. `None` while they are unknown,
     /// which leaves references to them resolved. Only statuses depend on it.
     pub imports: Option<PortsByService>,
+    /// The Services whose `cluster.local` name leads to their import, as no local pod is ready.
+    pub failing_over: BTreeSet<ServiceName>,
     /// For each Secret of [`super::permitted_secrets`] that exists: where the edge finds its files,
     /// or why it is no certificate.
     pub secrets: BTreeMap<ObjectName, Result<CertificateFiles, SecretError>>,

@@ -49,13 +49,13 @@ impl World {
         let start = Instant::now();
         let table = LocalTable {
             tls: Default::default(),
-            fleet: Default::default(),
             cluster: parse("east"),
             epoch: 1,
             revision: 1,
             services: BTreeMap::new(),
             callers: Arc::default(),
             usage: BTreeMap::new(),
+            unidentified: Default::default(),
         };
         let snapshot = Snapshot::from_entries(Revision::new(1, 7), []);
         let health = Health::default();

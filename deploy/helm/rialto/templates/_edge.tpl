@@ -31,5 +31,19 @@
 {{- $_ = set $settings "secretNamespaces" ($edge.secretNamespaces | default list) }}
 {{- $_ = set $settings "replicas" $edge.replicas }}
 {{- $_ = set $settings "disruptionBudget" (ne (toString $edge.disruptionBudget) "false") }}
+{{- $files := list }}
+{{- range include "rialto.copiedPullSecrets" . | fromJsonArray }}
+{{- $files = append $files (print "/var/run/rialto-pull/" .name) }}
+{{- end }}
+{{- with $files }}{{ $_ = set $settings "pullSecretFiles" . }}{{ end }}
 {{- toJson $settings }}
+{{- end }}
+
+{{- /* The image pull Secrets that the agent mounts and copies for edges, as JSON. */ -}}
+{{- define "rialto.copiedPullSecrets" -}}
+{{- $edge := .Values.edge | default dict }}
+{{- if and $edge.enabled $edge.copyImagePullSecrets }}
+{{- if not $edge.secretNamespaces }}{{ fail "edge.copyImagePullSecrets: list the namespaces of the Gateways in edge.secretNamespaces" }}{{ end }}
+{{- toJson (.Values.imagePullSecrets | default list) }}
+{{- else }}[]{{ end }}
 {{- end }}

@@ -2,6 +2,7 @@
 {{- $selector := dict "root" $ "part" "agent" }}
 {{- $token := .Values.joinTokenSecret | default (ternary (printf "%s-join" .Release.Name) "" (ne .Values.joinToken "")) }}
 {{- $config := include "rialto.agentConfig" . }}
+{{- $pull := include "rialto.copiedPullSecrets" . | fromJsonArray }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -33,9 +34,9 @@ rules:
 - apiGroups: [multicluster.x-k8s.io]
   resources: [serviceexports]
   verbs: [list, watch]
-# Policies and routes. The agent never writes their specs.
+# Policies, names and routes. The agent never writes their specs.
 - apiGroups: [rialto.dev]
-  resources: [accesspolicies, failoverpolicies, trafficpolicies]
+  resources: [accesspolicies, failoverpolicies, trafficpolicies, servicealiases, externalservices]
   verbs: [list, watch]
 - apiGroups: [gateway.networking.k8s.io]
   resources: [httproutes, grpcroutes, tcproutes, tlsroutes, udproutes]
@@ -56,7 +57,7 @@ rules:
   verbs: [get]
 {{- if eq .Values.mode "Control" }}
 - apiGroups: [rialto.dev]
-  resources: [accesspolicies/status, failoverpolicies/status, trafficpolicies/status]
+  resources: [accesspolicies/status, failoverpolicies/status, trafficpolicies/status, servicealiases/status, externalservices/status]
   verbs: [patch]
 - apiGroups: [gateway.networking.k8s.io]
   resources: [httproutes/status, grpcroutes/status, tcproutes/status, tlsroutes/status, udproutes/status, backendtlspolicies/status]
@@ -246,6 +247,9 @@ spec:
         volumeMounts:
         - {name: config, mountPath: /etc/rialto, readOnly: true}
         - {name: data, mountPath: /var/lib/rialto}
+        {{- if $pull }}
+        - {name: pull, mountPath: /var/run/rialto-pull, readOnly: true}
+        {{- end }}
         {{- if $token }}
         - {name: join, mountPath: /var/run/rialto-join, readOnly: true}
         {{- end }}
@@ -258,6 +262,14 @@ spec:
       {{- end }}
       - {name: config, configMap: {name: {{ $name }}}}
       - {name: data, emptyDir: {}}
+      {{- with $pull }}
+      - name: pull
+        projected:
+          sources:
+          {{- range . }}
+          - secret: {name: {{ .name | quote }}, optional: true, items: [{key: .dockerconfigjson, path: {{ .name | quote }}}]}
+          {{- end }}
+      {{- end }}
       {{- if $token }}
       - {name: join, secret: {secretName: {{ $token }}, optional: true}}
       {{- end }}

@@ -61,7 +61,7 @@ metadata:
 spec:
   type: {{ $.Values.gateway.service.type }}
   {{- if ne $.Values.gateway.service.type "ClusterIP" }}
-  externalTrafficPolicy: Local
+  externalTrafficPolicy: {{ $service.externalTrafficPolicy | default "Local" }}
   {{- end }}
   {{- with $own.loadBalancerIP }}
   loadBalancerIP: {{ . | quote }}

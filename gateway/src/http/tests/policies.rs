@@ -189,3 +189,34 @@ async fn only_a_connection_from_before_the_agent_left_keeps_an_expired_identity(
     })
     .await;
 }
+
+#[tokio::test]
+async fn a_denial_is_retryable_only_if_the_caller_may_be_an_allowed_pod_that_is_starting() {
+    use std::sync::Arc;
+
+    use crate::shared::Tables;
+    local(async {
+        let server = Server::start(|_| ok("served")).await;
+        let mut world = World::with(&[("west", &server)]).await;
+        world.allow("spiffe://east.rialto/ns/books/sa/productpage");
+        world.apply();
+        let worker = &world.gateways["east"].worker;
+        for (account, is_node, expected) in
+            [("productpage", false, 503), ("guest", false, 403), ("productpage", true, 403)]
+        {
+            let mut table = world.table("east");
+            let callers = std::mem::take(&mut table.callers);
+            let mut pod = callers.values().next().expect("a caller").clone();
+            pod.account = account.parse().expect("an account");
+            table.unidentified.pending = Arc::new([pod].into());
+            table.unidentified.nodes =
+                Arc::new(callers.keys().copied().filter(|_| is_node).collect());
+            let local = Arc::new(table);
+            worker.apply_tables(Tables { local, ..worker.shared.tables.with(Tables::clone) });
+            let mut client = Client::of(&world).await;
+            client.send(GET).await;
+            assert_eq!(client.response().await.0, expected, "{account} {is_node}");
+        }
+    })
+    .await;
+}

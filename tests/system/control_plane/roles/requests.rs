@@ -78,8 +78,7 @@ impl Operation {
 
     fn name(&self, teams: &Teams, team: &str) -> String {
         match (self.id.as_str(), self.kind()) {
-            (_, Some(Kind::JoinToken)) => teams.join_token.clone(),
-            (_, Some(Kind::Host)) => teams.host.clone(),
+            ("getJoinToken", _) => teams.join_token.clone(),
             (_, Some(kind)) => teams::name(kind, team),
             ("viewCluster", _) => "east".into(),
             ("drainCluster", _) => "east:drain".into(),

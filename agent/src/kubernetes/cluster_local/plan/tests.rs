@@ -24,7 +24,7 @@ fn slice(namespace: &str, service: &str, address: &str, ready: bool) -> Value {
             "namespace": namespace, "name": service,
             "labels": {"kubernetes.io/service-name": service},
         },
-        "endpoints": [{"addresses": [address], "conditions": {"ready": ready}}],
+        "endpoints": [{"addresses": [address], "conditions": {"ready": ready}, "nodeName": "a"}],
     })
 }
 
@@ -97,6 +97,7 @@ fn a_users_service_gets_a_slice_only_while_no_pod_is_ready() {
     let added = cluster.write_one();
     assert_eq!(added["ports"], json!([{"name": "web", "port": 20000, "protocol": "TCP"}]));
     assert_eq!(added["endpoints"][0]["addresses"], json!(["10.1.0.9"]));
+    assert_eq!(added["endpoints"][0]["nodeName"], "a");
     assert_eq!(cluster.plan(), Plan::default(), "its own slice is not a ready pod");
 
     cluster.slices[1] = slice("books", "reviews", "10.1.0.3", true);
@@ -155,5 +156,19 @@ fn a_service_that_cannot_fail_over_is_reported_and_left_alone() {
         cluster.services[1]["spec"][field] = value;
         let Plan { writes, problems } = cluster.plan();
         assert!(writes.is_empty() && problems[0].0.contains(reason), "{problems:?}");
+    }
+}
+
+#[test]
+fn a_placeholder_owns_no_port_and_yields_to_a_server_side_apply() {
+    let mut cluster = Cluster::new();
+    cluster.write_one();
+    cluster.write_one();
+    for (operation, patched) in [("Update", "managedFields"), ("Apply", "labels")] {
+        let manager = json!({"operation": operation, "fieldsV1": {"f:spec": {}}});
+        cluster.services[1]["metadata"]["managedFields"] = json!([manager]);
+        let writes = cluster.plan().writes;
+        let Write::Patch { patch, .. } = &writes[0] else { panic!("{writes:?}") };
+        assert!(!patch["metadata"][patched].is_null() && patch["spec"].is_null(), "{patch}");
     }
 }

@@ -241,3 +241,90 @@ proptest! {
         prop_assert_eq!(store.build_registry(&home(), later), listed);
     }
 }
+
+fn listed<T: Watched>(objects: &[Value]) -> Delta<T> {
+    let objects = objects.iter().map(|it| T::deserialize(it).expect("an object"));
+    Delta::All(objects.map(|it| (it.key(), it)).collect())
+}
+
+/// The Services are exported.
+fn registry_of(pods: &[Value], services: &[Value]) -> Registry {
+    let mut store = ObjectCache::default();
+    list_all(&mut store);
+    store.handle(CacheUpdate::Pods(listed(pods)));
+    store.handle(CacheUpdate::Services(listed(services)));
+    store.handle(CacheUpdate::Exports(listed(services)));
+    store.build_registry(&home(), now()).expect("all listed").expect("no fault")
+}
+
+/// A pod with an account of its name, at `10.1.0.HOST`. Only the condition `unmet` is false.
+fn pod_on(node: u8, name: &str, host: Option<u8>, unmet: &str) -> Value {
+    let conditions = ["Ready", "ContainersReady", "PodReadyToStartContainers"]
+        .map(|it| json!({"type": it, "status": if it == unmet { "False" } else { "True" }}));
+    let addresses = Vec::from_iter(host.map(|it| json!({"ip": format!("10.1.0.{it}")})));
+    json!({
+        "metadata": {"namespace": "shop", "name": name},
+        "spec": {"serviceAccountName": name, "nodeName": format!("node-{node}")},
+        "status": {
+            "phase": "Running", "hostIP": format!("10.0.0.{node}"),
+            "podIPs": addresses, "conditions": conditions,
+        },
+    })
+}
+
+#[test]
+fn only_a_pod_that_certainly_has_its_address_is_a_caller() {
+    let lost = || pod_on(2, "old", Some(5), "Ready");
+    let new = |host| pod_on(1, "new", host, "");
+    for (pods, known, pending) in [
+        (vec![lost(), new(None)], "", "new old"),
+        (vec![lost(), new(Some(5))], "new", ""),
+        (vec![lost(), pod_on(2, "alive", Some(6), "")], "old alive", ""),
+        // The agent's own node is marked too, so Kubernetes is wrong.
+        (vec![lost(), pod_on(1, "stock", Some(6), "Ready")], "old stock", ""),
+        (vec![pod_on(1, "old", Some(5), "PodReadyToStartContainers")], "", "old"),
+        (vec![pod_on(1, "old", Some(5), ""), new(Some(5))], "", "new old"),
+    ] {
+        let Registry { callers, unidentified, .. } = registry_of(&pods, &[]);
+        let callers = Vec::from_iter(callers.values().map(|it| it.account.as_str()));
+        let others = Vec::from_iter(unidentified.pending.iter().map(|it| it.account.as_str()));
+        assert_eq!([callers.join(" "), others.join(" ")], [known, pending]);
+    }
+    let mut on_host = new(Some(1));
+    on_host["spec"]["hostNetwork"] = json!(true);
+    assert_eq!(*registry_of(&[on_host], &[]).unidentified.nodes, [[10, 1, 0, 1].into()].into());
+}
+
+#[test]
+fn a_node_port_follows_its_gateway_unless_the_advertised_address_can_work() {
+    let pods = [pod_on(1, "other", Some(4), ""), pod_on(2, "gateway-0", Some(5), "")];
+    for (advertise, policy, expected) in [
+        (None, "Local", "10.0.0.2:30443"),
+        (Some("10.0.0.1:30443"), "Local", "10.0.0.2:30443"),
+        (Some("10.0.0.1:30443"), "Cluster", "10.0.0.1:30443"),
+        (Some("10.0.0.1:443"), "Local", "10.0.0.1:443"),
+        (Some("192.0.2.1:30443"), "Local", "192.0.2.1:30443"),
+    ] {
+        let service = json!({
+            "metadata": {
+                "namespace": "shop", "name": "own", "labels": {"rialto.dev/gateway": "gateway-0"},
+                "annotations": {"rialto.dev/advertise": advertise},
+            },
+            "spec": {
+                "type": "NodePort", "externalTrafficPolicy": policy,
+                "ports": [{"port": 9443, "nodePort": 30443}],
+            },
+        });
+        let gateways = registry_of(&pods, &[service]).gateways;
+        assert_eq!(Vec::from_iter(gateways.values().map(ToString::to_string)), [expected]);
+    }
+}
+
+#[test]
+fn the_ports_of_an_export_beyond_the_limit_are_named() {
+    let ports = Vec::from_iter((1..=65).map(|port| json!({"port": port})));
+    let metadata = json!({"namespace": "shop", "name": "ftp"});
+    let skipped =
+        registry_of(&[], &[json!({"metadata": metadata, "spec": {"ports": ports}})]).skipped;
+    assert_eq!(skipped, ["of Service shop/ftp, the ports beyond the limit of 64: 65"]);
+}

@@ -40,13 +40,13 @@ impl StateFixture {
         let (services, callers, usage) = <(_, Arc<_>, _)>::default();
         let table = &LocalTable {
             tls: Default::default(),
-            fleet: Default::default(),
             cluster,
             epoch: 1,
             revision: 1,
             services,
             callers,
             usage,
+            unidentified: Default::default(),
         };
         let view = LocalView { table, health: &Default::default() };
         let explained = explain(snapshot, Some(view), &request, (World::new().now, self.now), 0);

@@ -164,7 +164,7 @@ impl Resolver<'_> {
         let port = reference.port.ok_or_else(|| not_found(NotFound::PortField))?;
         let label = name.name.parse().map_err(|_| not_found(NotFound::Service))?;
         let service = ServiceName::new(name.namespace.clone(), label);
-        if is_import {
+        if is_import || inputs.failing_over.contains(&service) {
             // The edge looks the service up in its own snapshot, which may be newer.
             if let Some(imports) = &inputs.imports
                 && let Err(what) = find_port(imports.get(&service), route.kind, port)

@@ -62,13 +62,13 @@ fn explain_path(snapshot: &Snapshot, port: u16, path: &str) -> Explanation {
     };
     let table = LocalTable {
         tls: Default::default(),
-        fleet: Default::default(),
         cluster: east(),
         epoch: 1,
         revision: 1,
         services: BTreeMap::from([(service("infra/v1"), Arc::from(vec![endpoint]))]),
         callers: Arc::default(),
         usage: BTreeMap::new(),
+        unidentified: Default::default(),
     };
     let snapshot = snapshot_view(snapshot, router.table(), &east());
     let table = local_view(&table, router.table());
@@ -151,4 +151,19 @@ fn the_table_has_the_ports_that_attached_routes_use() {
 fn a_request_to_a_port_that_is_not_bound_fails() {
     let explanation = explain_path(&snapshot(false), TAKEN, "/v1");
     assert!(!explanation.allowed && explanation.outcome.contains("cannot listen on port 8000"));
+}
+
+#[test]
+fn a_service_leads_to_its_import_while_its_own_name_does() {
+    let mut cluster = Cluster::http();
+    cluster.route(RouteKind::Http, "infra/route", json!({ "rules": [prefix("/", "v1")] }));
+    let mut compiler = crate::edge::EdgeCompiler::default();
+    let name = service("infra/v1");
+    for is_failing in [false, true, false] {
+        cluster.inputs.failing_over = is_failing.then(|| name.clone()).into_iter().collect();
+        let compiled = compiler.compile(&cluster.inputs);
+        let table = compiled.gateways.values().find_map(|it| it.table.as_ref()).expect("a table");
+        let expected = if is_failing { name.clone() } else { name.to_local() };
+        assert_eq!(table.rules[0].backends[0].target.in_view(), Some((expected, 8080)));
+    }
 }

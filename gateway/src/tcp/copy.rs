@@ -10,7 +10,6 @@ use std::pin::pin;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
-use futures::future::LocalBoxFuture;
 use rialto_gateway_io::scratch::ScratchBuffer;
 use rialto_gateway_io::socket::tls::SocketTls;
 use rialto_gateway_io::socket::{ResetGuard, poll_send};
@@ -19,6 +18,9 @@ use tokio::net::TcpStream;
 use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::time::sleep;
 
+use crate::throttle::Throttle;
+use crate::traffic::TrafficCounter;
+
 mod resets;
 
 use resets::{RelaySocket, WrapError, unless_sender_reset, wait_socket_error, wait_stream_reset};
@@ -26,45 +28,33 @@ use resets::{RelaySocket, WrapError, unless_sender_reset, wait_socket_error, wai
 /// The bytes that a relay has read from and written to its first socket. They are counted as they
 /// pass, because a flow may last for days or be interrupted.
 #[derive(Default)]
-pub struct RelayBytes {
-    pub read: Cell<u64>,
-    pub written: Cell<u64>,
+pub(crate) struct RelayBytes {
+    pub(crate) read: Cell<u64>,
+    pub(crate) written: Cell<u64>,
     /// The socket's peer closed its direction, and had been sent data by then.
-    pub socket_closed_after_reply: Cell<bool>,
+    pub(crate) socket_closed_after_reply: Cell<bool>,
     /// The same for the relay's other end.
-    pub other_closed_after_reply: Cell<bool>,
-}
-
-pub trait ByteCounter {
-    fn add_bytes(&self, read: u64, written: u64);
-}
-
-pub trait BandwidthLimit {
-    fn is_limited(&self) -> bool;
-
-    /// Waits until some of the `ready` bytes may be sent, and returns how many.
-    fn acquire(&self, ready: usize) -> LocalBoxFuture<'_, usize>;
+    pub(crate) other_closed_after_reply: Cell<bool>,
 }
 
 /// The byte counters and limits of a relay.
-pub struct RelayMeter<'a> {
-    pub bytes: &'a RelayBytes,
+pub(crate) struct RelayMeter<'a> {
+    pub(crate) bytes: &'a RelayBytes,
     /// Only set at the source gateway, where the first socket is the client's.
-    pub traffic: Option<&'a dyn ByteCounter>,
-    pub idle_max: Option<Duration>,
+    pub(crate) traffic: Option<&'a TrafficCounter>,
+    pub(crate) idle_max: Option<Duration>,
     /// The bandwidth limit. Only set at the endpoint's gateway.
-    pub throttle: Option<&'a dyn BandwidthLimit>,
+    pub(crate) throttle: Option<Throttle<'a>>,
 }
 
 #[derive(Clone, Copy)]
-pub enum Direction {
+pub(super) enum Direction {
     Read,
     Written,
 }
 
 impl RelayMeter<'_> {
-    #[inline]
-    pub fn count(&self, direction: Direction, bytes: usize) {
+    pub(super) fn count(&self, direction: Direction, bytes: usize) {
         let (read, written) = match direction {
             Direction::Read => (bytes as u64, 0),
             Direction::Written => (0, bytes as u64),
@@ -82,14 +72,14 @@ impl RelayMeter<'_> {
         }
     }
 
-    fn throttle(&self) -> Option<&dyn BandwidthLimit> {
-        self.throttle.filter(|throttle| throttle.is_limited())
+    fn throttle(&self) -> Option<&Throttle<'_>> {
+        self.throttle.as_ref().filter(|throttle| throttle.is_limited())
     }
 
     /// Splits off as much of `chunk` as the bandwidth limit allows, and counts it for `direction`.
     async fn next_piece(&self, chunk: &mut Bytes, direction: Direction) -> Bytes {
         let piece = match self.throttle() {
-            Some(throttle) => chunk.split_to(throttle.acquire(chunk.len()).await),
+            Some(throttle) => chunk.split_to(throttle.wait(throttle.reserve(chunk.len())).await),
             None => std::mem::take(chunk),
         };
         self.count(direction, piece.len());
@@ -112,7 +102,7 @@ impl RelayMeter<'_> {
 
 /// Why a flow ended before both directions were closed.
 #[derive(Debug, thiserror::Error)]
-pub enum TcpRelayError {
+pub(crate) enum TcpRelayError {
     #[error("the client's connection broke")]
     Client(#[source] io::Error),
     #[error("the endpoint's connection broke")]
@@ -125,7 +115,7 @@ pub enum TcpRelayError {
 
 impl TcpRelayError {
     /// The `reason` metric label.
-    pub fn label(&self) -> &'static str {
+    pub(crate) fn label(&self) -> &'static str {
         match self {
             Self::Client(_) | Self::Endpoint(_) => "socket_broke",
             Self::Idle => "idle",
@@ -136,7 +126,7 @@ impl TcpRelayError {
     }
 
     /// Whether the endpoint reset the connection, here or behind the tunnel.
-    pub fn is_endpoint_reset(&self) -> bool {
+    pub(crate) fn is_endpoint_reset(&self) -> bool {
         matches!(
             self,
             Self::Endpoint(_)
@@ -154,7 +144,7 @@ impl TcpRelayError {
     }
 }
 
-pub async fn relay_tunnel(
+pub(crate) async fn relay_tunnel(
     scratch: &ScratchBuffer,
     (socket, tls, owner): (&mut TcpStream, Option<&SocketTls>, WrapError),
     send: &mut SendStream,
@@ -198,7 +188,7 @@ pub async fn relay_tunnel(
     Err(error)
 }
 
-pub async fn relay_sockets(
+pub(crate) async fn relay_sockets(
     scratch: &ScratchBuffer,
     (client, tls): (&mut TcpStream, Option<&SocketTls>),
     (endpoint, endpoint_tls): (&mut TcpStream, Option<&SocketTls>),
