@@ -40,6 +40,8 @@ spec:
     metadata: {labels: {k8s-app: kube-dns}}
     spec:
       serviceAccountName: coredns
+      # The only replica stays with the control plane, so that the second node can be lost.
+      nodeSelector: {kubernetes.io/hostname: "@NODE@"}
       dnsPolicy: Default
       containers:
       - name: coredns
