@@ -22,7 +22,7 @@ use rialto_types::resource::cluster::GatewayAddress;
 use rialto_types::snapshot::HeadlessEndpoint;
 use rialto_types::usage::EndpointUsage;
 
-use crate::gateways::Advertised;
+use crate::gateways::{Advertised, merge_gateways};
 use crate::provider::{self, HealthCheckSpec, ProbeKind, Registry, RegistryService};
 
 pub mod change;
@@ -91,6 +91,7 @@ impl Aggregator {
             callers,
             usage,
             tls: Arc::default(),
+            fleet: Default::default(),
             unidentified: Default::default(),
         });
         Self {
@@ -169,6 +170,7 @@ impl Aggregator {
                 || table.epoch != self.table.epoch
                 || table.services != self.table.services
                 || table.callers != self.table.callers
+                || table.fleet != self.table.fleet
                 || table.unidentified != self.table.unidentified
                 || table.usage != self.table.usage
                 || table.tls != self.table.tls,
@@ -262,6 +264,7 @@ impl Aggregator {
             revision: self.table.revision,
             services: services.collect(),
             callers: registry.callers.clone(),
+            fleet: registry.fleet.clone(),
             tls: registry.tls.clone(),
             usage: self.usage_by_service(compiled),
             unidentified: registry.unidentified.clone(),
@@ -278,6 +281,10 @@ impl Aggregator {
             return EndpointHealth::Unhealthy;
         }
         let target = service.check.as_ref().and_then(|check| check_target(name, check, endpoint));
+        // Its own machine checks it.
+        if self.registry.iter().zip(&target).any(|(registry, it)| is_proxied(registry, it)) {
+            return EndpointHealth::Healthy;
+        }
         let checked = target.and_then(|target| self.check_results.get(&target));
         checked.map(|(health, _)| *health).unwrap_or_default()
     }
@@ -319,7 +326,10 @@ impl Aggregator {
             cluster: self.table.cluster.clone(),
             namespaces: registry.namespaces.as_ref().map(|known| known.iter().cloned().collect()),
             services: services.collect(),
-            gateways: self.gateways.iter().filter_map(gateway).collect(),
+            gateways: merge_gateways(
+                self.gateways.iter().filter_map(gateway).collect(),
+                &registry.other_gateways,
+            ),
             virtual_ips: registry.virtual_ips.clone(),
         }
     }
@@ -346,9 +356,14 @@ fn check_targets(registry: &Registry) -> BTreeMap<CheckTarget, HealthCheckSpec> 
         let policy = registry.tls.find(name, check.port, check.probe != ProbeKind::Tcp);
         let tls = policy.map(|it| (it.clone(), registry.tls.client_certificate.clone()));
         let check = HealthCheckSpec { tls, ..check.clone() };
+        let targets = targets.filter(|target| !is_proxied(registry, target));
         checks.extend(targets.map(|target| (target, check.clone())));
     }
     checks
+}
+
+fn is_proxied(registry: &Registry, target: &CheckTarget) -> bool {
+    registry.fleet.proxy_of(&target.service, target.address).is_some()
 }
 
 fn check_target(

@@ -1,7 +1,7 @@
 //! The agent's configuration and its defaults.
 
 use std::collections::BTreeMap;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ use crate::limits;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Config {
-    /// This agent's name; a cluster has one agent.
+    /// This agent's name, unique among the agents of a fleet.
     #[serde(default = "id_default")]
     pub id: InstanceId,
     /// Holds the certificate, the trust anchors and the last known gateways.
@@ -51,6 +51,24 @@ pub struct Config {
     pub edge: Option<EdgeFilesConfig>,
     #[serde(default)]
     pub backend_tls: BackendTlsConfig,
+    #[serde(default)]
+    pub fleet: FleetConfig,
+}
+
+/// Where the fleet's other machines reach this one. The ports open with the first token for one.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+pub struct FleetConfig {
+    /// Defaults to the address from which this machine reaches the control plane.
+    pub address: Option<IpAddr>,
+    pub agent_port: u16,
+    pub gateway_port: u16,
+}
+
+impl Default for FleetConfig {
+    fn default() -> Self {
+        Self { address: None, agent_port: 9_908, gateway_port: 9_909 }
+    }
 }
 
 /// TLS from gateways and health checks to endpoints.
@@ -162,6 +180,8 @@ pub enum Error {
     EdgePods,
     #[error("`backendTls.objects` is for fleets; in Kubernetes, apply the policies to the cluster")]
     TlsFiles,
+    #[error("`fleet` needs one of this machine's addresses, and two different ports other than 0")]
+    Fleet,
     #[error(transparent)]
     Discovery(crate::discovery::config::Error),
 }
@@ -170,6 +190,13 @@ impl Config {
     pub fn check(&self) -> Result<(), Error> {
         let is_fleet = matches!(self.registry, RegistrySource::Static(_));
         self.discovery.check(is_fleet).map_err(Error::Discovery)?;
+        let FleetConfig { address, agent_port, gateway_port } = self.fleet;
+        if address.is_some_and(|it| it.is_unspecified())
+            || agent_port == gateway_port
+            || agent_port.min(gateway_port) == 0
+        {
+            return Err(Error::Fleet);
+        }
         if self.advertise.is_none() && self.listen.ip().is_unspecified() {
             return Err(Error::Advertise(self.listen));
         }

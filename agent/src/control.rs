@@ -15,7 +15,7 @@ use futures::future::BoxFuture;
 use prometheus_client::registry::Registry;
 use rialto_types::error::Problem;
 use rialto_types::finding::Finding;
-use rialto_types::id::ClusterName;
+use rialto_types::id::{ClusterName, ServiceName};
 use rialto_types::local::LocalTable;
 use rialto_types::local_rules::LocalRules;
 use rialto_types::map::Map;
@@ -23,6 +23,8 @@ use rialto_types::object::Key;
 use rialto_types::resource::cluster::trust_domain;
 use rialto_types::resource::direct_access::DirectAccessResults;
 use rialto_types::resource::statement::{ClusterStatements, StatementStatus};
+use rialto_types::snapshot::Snapshot;
+use rialto_types::usage::EndpointUsage;
 use rialto_wire::admin::{self, Admin, StartupAdmin};
 use rialto_wire::control_plane::ControlPlaneNodes;
 use rialto_wire::enroll::{self, IdentityDir, PeerAddresses};
@@ -51,6 +53,7 @@ use crate::feed::Feed;
 use crate::kubernetes::provider::KubernetesProvider;
 use crate::limits;
 use crate::link;
+use crate::machines::roster::Roster;
 use crate::metrics::Metrics;
 use crate::refused_exports::RefusedExports;
 
@@ -167,16 +170,14 @@ impl RunningAgent {
             direct_access: edges.direct_access,
             local_rules: edges.local_rules,
         };
+        let inputs = (&outputs, &findings, &component_findings);
+        let roster = fleet::start_machines(&mut tasks, config, &joined, &control, inputs);
         start_link(&mut tasks, config, &joined, &outputs, findings, &control);
-        let inputs = (control.link.subscribe(), listeners.registration.take());
+        let inputs = (&*control, listeners.registration.take());
         let fleet = fleet::start(&mut tasks, config, &joined, &metrics, &cluster_findings, inputs)?;
         if let Some(kube) = in_cluster {
-            kube.stop_when_replaced(&mut tasks, outputs.table.subscribe(), config.listen.port());
-            kube.start_diagnostics(&mut tasks, outputs.unaddressed.subscribe(), cluster_findings);
-            let statuses = control.statement_statuses.subscribe();
-            kube.start_statements(&mut tasks, control.statements.clone(), statuses);
-            let refused = control.refused_exports.subscribe();
-            kube.start_imports(&mut tasks, bridges, config, (&outputs, refused), measured);
+            let senders = (cluster_findings, measured);
+            start_controllers(&mut tasks, (kube, bridges), config, (&outputs, &control), senders);
         }
         let checks = check::run(outputs.check_targets.subscribe(), check_sender);
         spawn(&mut tasks, "the health checks", checks);
@@ -203,7 +204,8 @@ impl RunningAgent {
         };
         // Start the loop last, so that every subscriber sees its first update as a change.
         let external = start_external(&mut tasks, config, *in_cluster, &control);
-        let inputs = Inputs { check_results, gateway_events, usage, external, tls: edges.tls };
+        let inputs =
+            Inputs { check_results, gateway_events, usage, external, roster, tls: edges.tls };
         let aggregator = Aggregator::new(cluster.clone(), *epoch);
         let main = EventLoop::new(config, aggregator, inputs, metrics, outputs);
         start_loop(&mut tasks, fleet, *in_cluster, main);
@@ -242,6 +244,22 @@ impl RunningAgent {
         }
     }
 }
+
+fn start_controllers(
+    tasks: &mut JoinSet<&'static str>,
+    (kube, bridges): (&InCluster, &ControlPlaneNodes),
+    config: &Config,
+    (outputs, admin): (&Outputs, &AgentAdmin),
+    (findings, usage): (watch::Sender<Vec<Finding>>, watch::Sender<UsageByService>),
+) {
+    kube.stop_when_replaced(tasks, outputs.table.subscribe(), config.listen.port());
+    kube.start_diagnostics(tasks, outputs.unaddressed.subscribe(), findings);
+    kube.start_statements(tasks, admin.statements.clone(), admin.statement_statuses.subscribe());
+    let sources = (outputs.virtual_ips.subscribe(), admin.refused_exports.subscribe());
+    kube.start_imports(tasks, bridges, config, sources, usage);
+}
+
+type UsageByService = BTreeMap<ServiceName, EndpointUsage>;
 
 struct EdgeChannels {
     local_rules: watch::Receiver<LocalRules>,
@@ -356,7 +374,8 @@ fn control_plane_contacts(
     bridges: ControlPlaneNodes,
     link: watch::Receiver<link::LinkStatus>,
 ) -> impl Fn() -> (Vec<String>, String) {
-    move || match link.borrow().connected {
+    let is_informed = |link: &link::LinkStatus| link.connected || link.is_standby;
+    move || match is_informed(&link.borrow()) {
         true => (bridges.addresses(), bridges.identity().trust_digest()),
         false => Default::default(),
     }
@@ -469,6 +488,9 @@ struct AgentAdmin {
     /// What the control plane made of `statements`.
     statement_statuses: watch::Sender<Map<Key, StatementStatus>>,
     external_specs: watch::Sender<ExternalSpecs>,
+    roster: watch::Sender<Roster>,
+    /// Only in a fleet, once something needs it.
+    snapshot: watch::Sender<Option<Arc<Snapshot>>>,
 }
 
 impl AgentAdmin {
@@ -488,6 +510,8 @@ impl AgentAdmin {
             statements: watch::Sender::default(),
             statement_statuses: watch::Sender::default(),
             external_specs: watch::Sender::default(),
+            roster: watch::Sender::default(),
+            snapshot: watch::Sender::default(),
         }
     }
 }
@@ -496,10 +520,13 @@ impl Admin for AgentAdmin {
     fn pending(&self) -> Vec<String> {
         let mut pending = self.errors.borrow().clone();
         if self.table.borrow().is_none() {
-            pending.push("a first successful read of the registry".into());
+            pending.push(match self.roster.borrow().awaits_peer {
+                true => "another agent of the fleet, at its `fleet.agentPort`".into(),
+                false => "a first successful read of the registry".into(),
+            });
         }
         let link = self.link.borrow();
-        if link.committed.is_none() {
+        if link.committed.is_none() && !link.is_standby {
             let problem = link.problem.as_deref().unwrap_or("no session yet");
             pending.push(format!("the control plane to accept the first report: {problem}"));
         }
@@ -517,7 +544,7 @@ impl Admin for AgentAdmin {
 
     fn metrics(&self) -> String {
         let link = self.link.borrow();
-        self.metrics.connected.set(i64::from(link.connected));
+        self.metrics.connected.set(i64::from(link.connected || link.is_standby));
         self.metrics.committed_revision.set(link.committed.unwrap_or(0));
         admin::encode_metrics(&self.registry)
     }
@@ -529,6 +556,7 @@ impl Admin for AgentAdmin {
             "certificateUntil": self.identity.svid().not_after(),
             "bridge": {
                 "connected": link.connected,
+                "standby": link.is_standby,
                 "committed": link.committed,
                 "problem": link.problem,
             },

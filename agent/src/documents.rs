@@ -14,6 +14,8 @@ use std::time::Instant;
 
 use crate::edge::backend_tls::TlsUpdate;
 use crate::limits;
+use crate::machines::merge;
+use crate::machines::roster::{MachineReport, Roster};
 use crate::refused_exports::OversizedServices;
 use rialto_routing::edge::PortsByService;
 use rialto_types::backend_tls::TlsTable;
@@ -47,6 +49,8 @@ pub(crate) struct Outputs {
     pub(crate) table: watch::Sender<Option<Arc<LocalTable>>>,
     pub(crate) report: watch::Sender<Option<VersionedReport>>,
     pub(crate) summaries: watch::Sender<Arc<Vec<HealthSummary>>>,
+    /// For the fleet's other agents.
+    pub(crate) machine: watch::Sender<Option<Arc<MachineReport>>>,
     pub(crate) check_targets: watch::Sender<CheckTargets>,
     /// Current registry errors.
     pub(crate) errors: watch::Sender<Vec<String>>,
@@ -72,6 +76,7 @@ pub(crate) struct Inputs {
     pub(crate) usage: watch::Receiver<BTreeMap<ServiceName, EndpointUsage>>,
     pub(crate) external: watch::Receiver<Option<Arc<ExternalRegistry>>>,
     pub(crate) tls: watch::Receiver<TlsUpdate>,
+    pub(crate) roster: watch::Receiver<Roster>,
 }
 
 pub(crate) struct EventLoop {
@@ -89,6 +94,8 @@ pub(crate) struct EventLoop {
     discovered: Option<provider::Registry>,
     /// About external services and BackendTLSPolicies.
     added_findings: Vec<Finding>,
+    /// From this machine's BackendTLSPolicies alone.
+    own_tls: Arc<TlsTable>,
     client_certificate: Option<CertificateFiles>,
 }
 
@@ -114,6 +121,7 @@ impl EventLoop {
             skipped: Vec::new(),
             discovered: None,
             added_findings: Vec::new(),
+            own_tls: Arc::default(),
             client_certificate: config
                 .backend_tls
                 .client_certificate
@@ -131,11 +139,20 @@ impl EventLoop {
         }
         let mut published = Instant::now();
         let mut results_due = None;
+        let mut roster_due = None;
         loop {
             tokio::select! {
                 event = provider.next() => self.handle_registry(event),
                 Ok(()) = self.inputs.external.changed() => self.apply_registry(),
                 Ok(()) = self.inputs.tls.changed() => self.apply_registry(),
+                Ok(()) = self.inputs.roster.changed(), if roster_due.is_none() => {
+                    roster_due = Some(published + limits::ROSTER_INTERVAL);
+                    continue;
+                }
+                () = sleep_until(roster_due) => {
+                    roster_due = None;
+                    self.apply_registry();
+                }
                 checked = self.inputs.check_results.recv() => {
                     let Some(checked) = checked else { return };
                     self.handle_check(checked);
@@ -175,7 +192,7 @@ impl EventLoop {
                     self.gateways.handle_discovered(named, Instant::now());
                     self.aggregator.handle_gateways(self.gateways.advertised());
                 }
-                self.skipped.clone_from(&registry.skipped);
+
                 self.outputs.routing.send_replace(registry.routing.clone());
                 self.discovered = Some(registry);
                 self.apply_registry();
@@ -194,6 +211,12 @@ impl EventLoop {
     /// Passes the discovered and the external services on to the aggregator and the health checks.
     fn apply_registry(&mut self) {
         let Some(mut registry) = self.discovered.clone() else { return };
+        let roster = self.inputs.roster.borrow_and_update().clone();
+        if roster.awaits_peer {
+            return;
+        }
+        merge::add_machines(&mut registry, &roster);
+        self.skipped.clone_from(&registry.skipped);
         let external = self.inputs.external.borrow_and_update().clone().unwrap_or_default();
         self.added_findings = external.add_to(&mut registry);
         let tls = self.inputs.tls.borrow_and_update().clone();
@@ -204,8 +227,9 @@ impl EventLoop {
         }
         let Some(policies) = tls.policies else { return };
         let client_certificate = self.client_certificate.clone();
-        registry.tls =
+        self.own_tls =
             Arc::new(TlsTable { client_certificate, ..policies.table(|it| registry.ports_of(it)) });
+        registry.tls = merge::with_peer_tls(&self.own_tls, &roster);
         self.aggregator.handle_registry(registry);
         let checks = self.aggregator.check_targets();
         self.failing.retain(|target, _| checks.contains_key(target));
@@ -261,8 +285,25 @@ impl EventLoop {
         }
     }
 
+    fn machine_report(&self) -> Option<Arc<MachineReport>> {
+        self.inputs.roster.borrow().own?;
+        let (own, table) = (self.discovered.as_ref()?, self.aggregator.table()?);
+        let mut gateways = self.aggregator.report()?.report.gateways.clone();
+        gateways.retain(|it| self.aggregator.gateways().contains_key(&it.id));
+        Some(Arc::new(MachineReport {
+            namespaces: own.namespaces.clone(),
+            services: merge::shared_services(own, table),
+            callers: own.callers.clone(),
+            tls: self.own_tls.clone(),
+            table: Some(self.inputs.roster.borrow().table.clone()),
+            gateways,
+            findings: Vec::new(),
+        }))
+    }
+
     fn publish(&mut self) {
         let changed = self.aggregator.refresh();
+        send_if_changed(&self.outputs.machine, self.machine_report());
         let has_registry = self.discovered.is_some();
         let mut findings =
             findings::collect(&self.outputs.errors.borrow(), has_registry, &self.failing);

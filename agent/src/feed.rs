@@ -423,7 +423,7 @@ impl TableSubscriber {
         let refusal = match (self.role, parse_advertised(&hello)) {
             (Role::Gateway, Ok(stated)) => return self.register(stated).await,
             (Role::Gateway, Err(error)) => error.to_string(),
-            (Role::Dns | Role::Edge | Role::Agent | Role::Member, _) => {
+            (Role::Dns | Role::Edge | Role::Agent | Role::Member | Role::Host, _) => {
                 format!("{} `{}` is not a gateway and has no tunnel", self.role, self.id)
             }
         };

@@ -9,6 +9,7 @@ use std::time::Instant;
 
 use crate::limits;
 use rialto_types::id::InstanceId;
+use rialto_types::resource::cluster::GatewayAddress;
 use serde::{Deserialize, Serialize};
 
 /// The addresses that a gateway advertises to other clusters.
@@ -131,6 +132,25 @@ impl GatewayTracker {
     pub fn advertised(&self) -> BTreeMap<InstanceId, Advertised> {
         self.known.iter().map(|(id, known)| (id.clone(), known.advertised)).collect()
     }
+}
+
+/// Adds the gateways of other machines. The control plane refuses a repeated id or address.
+pub(crate) fn merge_gateways(
+    mut all: Vec<GatewayAddress>,
+    others: &[GatewayAddress],
+) -> Vec<GatewayAddress> {
+    for other in others {
+        if all.len() < limits::GATEWAYS_PER_CLUSTER_MAX && !all.iter().any(|it| collide(it, other))
+        {
+            all.push(other.clone());
+        }
+    }
+    all.sort();
+    all
+}
+
+pub(crate) fn collide(one: &GatewayAddress, other: &GatewayAddress) -> bool {
+    one.id == other.id || (one.address == other.address && !one.is_outbound_only())
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@
 //! - [`check`]: active health checks
 //! - [`aggregate`]: builds the local table and the report from discovery and health checks
 //! - [`gateways`]: tracks this cluster's gateways
+//! - `machines`: the other gateway machines and the hosts of a fleet
 //! - `documents`: the main loop; `control`: startup and shutdown
 //! - [`link`]: the control plane session
 //! - [`refused_exports`]: the exports that no grant of the cluster covers
@@ -27,6 +28,7 @@ pub mod gateways;
 pub mod kubernetes;
 mod limits;
 pub mod link;
+mod machines;
 pub mod metrics;
 pub mod refused_exports;
 

@@ -152,6 +152,19 @@ pub(crate) const KUBERNETES_LEASE: Duration = Duration::from_secs(15);
 pub(crate) const KUBERNETES_LEASE_RENEW: Duration = Duration::from_secs(4);
 /// Findings per component. An edge has up to four each about ports, certificates and routes.
 pub(crate) const COMPONENT_FINDINGS_MAX: usize = 24;
+/// A machine keeps its endpoints for this long after its last message, so a reload loses none.
+pub(crate) const MACHINE_GRACE: Duration = Duration::from_secs(5);
+/// The interval of heartbeats between agents, and of their attempts to connect.
+pub(crate) const MACHINE_HEARTBEAT: Duration = Duration::from_millis(500);
+/// Changes of other machines are collected for this long, because a thousand may start together.
+pub(crate) const ROSTER_INTERVAL: Duration = Duration::from_millis(200);
+/// How often the agent tests that the port of a host with services can be reached.
+pub(crate) const HOST_PROBE_INTERVAL: Duration = Duration::from_secs(10);
+/// One host's report, and the findings in it.
+pub(crate) const HOST_REPORT_BYTES_MAX: usize = 256 * 1024;
+pub(crate) const HOST_FINDINGS_MAX: usize = 8;
+/// Machines that one finding names.
+pub(crate) const MACHINES_NAMED_MAX: usize = 5;
 /// The poll interval of pod metrics; kubelets measure every 15 s.
 pub(crate) const USAGE_POLL: Duration = Duration::from_secs(10);
 /// Services whose pod metrics are polled, at three requests each.

@@ -15,6 +15,7 @@
 use std::convert::Infallible;
 use std::sync::Arc;
 
+use rialto_control::join::STANDBY;
 pub use rialto_discovery::link::LinkStatus;
 use rialto_types::error::Problem;
 use rialto_types::finding::{DiagnosticsReport, Finding, FindingLevel};
@@ -96,7 +97,7 @@ impl FindingSources {
         }
     }
 
-    fn merge_latest(&mut self) -> Vec<Finding> {
+    pub(crate) fn merge_latest(&mut self) -> Vec<Finding> {
         let mut all = self.cluster.borrow_and_update().clone();
         all.extend(self.registry.borrow_and_update().iter().cloned());
         all.extend(self.edges.borrow_and_update().iter().cloned());
@@ -129,6 +130,23 @@ pub async fn run(
         let Err(ended) = link.run_session(&mut sources).await;
         link.uplink.handle_disconnected();
         link.statements.handle_disconnected();
+        let is_standby = matches!(&ended, SessionEnd::Status(status)
+            if status_to_problem(status).field.as_deref() == Some(STANDBY));
+        if link
+            .state
+            .send_if_modified(|it| std::mem::replace(&mut it.is_standby, is_standby) != is_standby)
+            && is_standby
+        {
+            tracing::info!("standing by, because the agent of another machine is active");
+        }
+        if is_standby {
+            link.state.send_if_modified(|it| it.problem.take().is_some());
+            link.backoff.reset();
+            // An agent without a registry must not keep a working one out.
+            let _ = sources.report.clone().wait_for(Option::is_some).await;
+            tokio::time::sleep(limits::MACHINE_HEARTBEAT).await;
+            continue;
+        }
         tracing::info!(reason = %ended, "session with the control plane is down; local traffic \
              continues");
         link.state.send_modify(|state| {
@@ -254,7 +272,7 @@ impl Link {
     ) -> Result<(), SessionEnd> {
         match reply {
             Some(FromBridge::Position(position)) => {
-                self.state.send_modify(|state| state.connected = true);
+                self.state.send_modify(|state| (state.connected, state.is_standby) = (true, false));
                 self.uplink.handle_format(position.format.into());
                 self.statements.handle_format(position.format.into());
                 self.uplink.handle_position(position.epoch, position.revision);

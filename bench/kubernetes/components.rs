@@ -154,6 +154,7 @@ impl Federation {
         let channel = transport::connect(vec![agent], &identity, expected);
         let empty = LocalTable {
             tls: Default::default(),
+            fleet: Default::default(),
             cluster: cluster.clone(),
             epoch: 0,
             revision: 0,

@@ -82,6 +82,7 @@ async fn join_at(
     remove_predecessor(&client, &config.id, reason.clone()).await?;
     let request = JoinTokenRequest {
         role: JoinRole::Member,
+        hosts: None,
         cluster: None,
         ttl: limits::JOIN_TOKEN_TTL_DEFAULT,
         platform: Platform::Machine,

@@ -303,3 +303,10 @@ pub(crate) const WATCH_PAGE_OBJECTS: usize = 32;
 pub(crate) const LOGIN_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long `rialto login` waits for the provider's device flow, which is only an alternative.
 pub(crate) const LOGIN_DEVICE_WAIT: Duration = Duration::from_secs(3);
+
+/// How long a new token for hosts waits for the agent's address, which takes two polls.
+pub(crate) const FLEET_OPEN_WAIT_MAX: Duration = Duration::from_secs(4);
+/// Hosts that one command forgets; its audit entry names them.
+pub(crate) const HOSTS_FORGOTTEN_MAX: usize = 64;
+/// Different digests of CAs in one poll. Two show that not all machines have renewed.
+pub(crate) const FLEET_DIGESTS_MAX: usize = 2;

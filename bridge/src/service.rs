@@ -6,6 +6,7 @@ mod admin;
 mod certificates;
 mod control;
 mod diagnostics;
+mod fleet;
 mod imports;
 mod install;
 mod join;

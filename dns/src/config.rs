@@ -139,7 +139,7 @@ fn certificate_grace_default() -> Duration {
     limits::CERTIFICATE_GRACE
 }
 
-fn listen_default() -> Vec<SocketAddr> {
+pub(crate) fn listen_default() -> Vec<SocketAddr> {
     vec![SocketAddr::from((Ipv4Addr::LOCALHOST, 53))]
 }
 

@@ -75,7 +75,8 @@ async fn serve(
     let zone = Arc::new(DnsZone::default());
     let own: Vec<SocketAddr> = listeners.iter().map(|listener| listener.address).collect();
     let discovery = ResolverDiscovery::new(&config.data_folder, own.clone());
-    let forwarder = Forwarder::new(upstreams(&config, &discovery, &own), metrics.clone());
+    let forwarder =
+        Forwarder::new(upstreams(config.upstreams.as_deref(), &discovery, &own), metrics.clone());
     let upstreams = forwarder.upstreams();
     let admin_address = admin.local_addr()?;
     tracing::info!(listen = ?own, ?upstreams, admin = %admin_address, "DNS proxy is up");
@@ -151,9 +152,13 @@ async fn wait_for_shutdown(stopping: &CancellationToken, delay: Duration) {
 }
 
 /// The upstream resolvers: the configured ones, or else the host's.
-fn upstreams(config: &Config, discovery: &ResolverDiscovery, own: &[SocketAddr]) -> Vec<Upstream> {
+pub(crate) fn upstreams(
+    configured: Option<&[Upstream]>,
+    discovery: &ResolverDiscovery,
+    own: &[SocketAddr],
+) -> Vec<Upstream> {
     let is_other = |upstream: &&Upstream| !resolvers::is_own(upstream.address, own);
-    match &config.upstreams {
+    match configured {
         Some(upstreams) => upstreams.iter().filter(is_other).cloned().collect(),
         None => discovery.discover_and_persist().into_iter().map(Upstream::from).collect(),
     }
@@ -214,7 +219,7 @@ async fn run_subscriptions(
     }
 }
 
-async fn bind(addresses: &[SocketAddr]) -> anyhow::Result<Vec<DnsListener>> {
+pub(crate) async fn bind(addresses: &[SocketAddr]) -> anyhow::Result<Vec<DnsListener>> {
     let mut listeners: Vec<DnsListener> = Vec::with_capacity(addresses.len());
     for address in addresses {
         let listener = DnsListener::bind(*address).await.with_context(|| {

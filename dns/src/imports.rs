@@ -21,11 +21,18 @@ use crate::zone::DnsZone;
 /// Resolves to whether the zone can now say what the service's name is.
 type PendingImport = Shared<BoxFuture<'static, bool>>;
 
+/// Passes an import request on, and returns whether the service exists.
+pub trait ImportRelay: std::fmt::Debug + Send + Sync {
+    fn import(&self, service: &ServiceName) -> BoxFuture<'static, Result<bool, Problem>>;
+}
+
 /// What the server's threads share about imports.
 #[derive(Debug)]
 pub(crate) struct Importer {
     zone: Arc<DnsZone>,
     pub(crate) control_plane: OnceLock<ControlPlaneNodes>,
+    /// Takes the place of the control plane on a host.
+    pub(crate) relay: OnceLock<Arc<dyn ImportRelay>>,
     state: Mutex<ImportState>,
     /// Counts how often the used services were taken.
     round: AtomicU64,
@@ -46,6 +53,7 @@ impl Importer {
         Self {
             zone,
             control_plane: OnceLock::new(),
+            relay: OnceLock::new(),
             state: Mutex::default(),
             round: AtomicU64::new(0),
             waiting_queries: Semaphore::new(limits::DNS_IMPORT_QUERIES_MAX),
@@ -114,8 +122,12 @@ impl Importer {
 
     /// Whether the service exists; `None` if the control plane cannot tell.
     async fn request(&self, service: &ServiceName) -> Option<bool> {
-        let nodes = self.control_plane.get()?;
-        if !with_retries(service, || request_import(nodes, service)).await? {
+        let is_known = match (self.relay.get(), self.control_plane.get()) {
+            (Some(relay), _) => with_retries(service, || relay.import(service)).await,
+            (None, Some(nodes)) => with_retries(service, || request_import(nodes, service)).await,
+            (None, None) => None,
+        };
+        if !is_known? {
             return Some(false);
         }
         loop {

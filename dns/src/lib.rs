@@ -17,6 +17,7 @@ mod encode;
 mod forward;
 #[doc(hidden)]
 pub mod fuzz;
+mod host;
 mod imports;
 mod limits;
 mod listen;
@@ -32,6 +33,8 @@ mod zone;
 
 pub use config::Config;
 pub use control::run;
+pub use host::{HostDns, HostDnsConfig};
+pub use imports::ImportRelay;
 
 #[cfg(test)]
 mod testing;

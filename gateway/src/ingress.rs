@@ -11,8 +11,7 @@ use std::time::Instant;
 use std::{fmt, io};
 
 use nix::errno::Errno;
-use rialto_gateway_io::datagrams;
-use rialto_gateway_io::socket::set_options;
+use rialto_gateway_io::listen::{bind_udp, listen};
 use rialto_gateway_io::socket::tls::SocketTls;
 use rialto_routing::choose;
 use rialto_types::finding::{Finding, FindingLevel};
@@ -22,7 +21,7 @@ use rialto_types::resource::service::Transport;
 use rialto_types::snapshot::Snapshot;
 use rialto_wire::listener::stop_accepting;
 use rialto_wire::reload::{self, Phase, sockets};
-use socket2::{Domain, Protocol, Socket, Type};
+use socket2::{Socket, Type};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::task::AbortHandle;
 
@@ -38,6 +37,8 @@ use loops::OwnAddresses;
 
 /// The `port` of a listener on which a TLS handshake comes first: `callerTls`, or HTTP/3.
 pub(crate) const BY_SERVER_NAME: u16 = 0;
+/// The stand-in service of the listener for the other machines of a fleet.
+const MACHINES: &str = "machines";
 
 /// A connection from a local workload, and the service port that it dialled. With a frontend, they
 /// are its name and the listener's port until it selects a service.
@@ -57,6 +58,10 @@ pub(crate) struct Downstream {
 }
 
 impl Downstream {
+    pub(crate) fn is_from_machine(&self) -> bool {
+        self.port == BY_SERVER_NAME && self.service.name.as_str() == MACHINES
+    }
+
     pub(crate) async fn peek(&self, mut buffer: &mut [u8]) -> io::Result<usize> {
         match &self.tls {
             Some(tls) => io::Write::write(&mut buffer, &Box::pin(tls.peek(&self.stream)).await?),
@@ -196,8 +201,12 @@ impl IngressListeners {
             }
         };
         self.unserved = unserved;
-        if let Some(address) = self.mutual_tls.filter(|_| tables.snapshot.names.is_some()) {
-            let unknown = VipKey::service(&"rialto/caller-tls".parse().expect("a name"));
+        let machines = tables.local.fleet.listen.filter(|_| tables.frontend.is_none());
+        for (address, name) in [(self.mutual_tls, "caller-tls"), (machines, MACHINES)] {
+            let Some(address) = address.filter(|_| tables.snapshot.names.is_some()) else {
+                continue;
+            };
+            let unknown = VipKey::service(&format!("rialto/{name}").parse().expect("a name"));
             wanted.insert(
                 ListenAddress { transport: Transport::Tcp, address },
                 (unknown, BY_SERVER_NAME),
@@ -465,36 +474,6 @@ fn is_served(
         || shared.tables.with(|Tables { snapshot, local, .. }| {
             choose::should_accept(snapshot, local, &health, (service, *port), Instant::now())
         })
-}
-
-fn listen(address: SocketAddr) -> io::Result<Socket> {
-    let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
-    socket.set_nonblocking(true)?;
-    // Accepted connections inherit them.
-    set_options(&socket)?;
-    bind(&socket, address)?;
-    socket.listen(limits::LISTEN_BACKLOG)?;
-    Ok(socket)
-}
-
-fn bind_udp(address: SocketAddr) -> io::Result<Socket> {
-    let socket = datagrams::open(address.ip())?;
-    bind(&socket, address)?;
-    Ok(socket)
-}
-
-fn bind(socket: &Socket, address: SocketAddr) -> io::Result<()> {
-    socket.set_reuse_address(true)?;
-    // Several gateways on one host share a virtual IP.
-    socket.set_reuse_port(true)?;
-    // The range may be routed to this host only after the snapshot arrives.
-    if address.is_ipv4() {
-        socket.set_freebind_v4(true)?;
-    } else {
-        socket.set_freebind_v6(true)?;
-        socket.set_only_v6(true)?;
-    }
-    socket.bind(&address.into())
 }
 
 async fn accept_loop(handlers: ListenerHandlers, socket: Arc<TcpListener>, target: ListenerTarget) {

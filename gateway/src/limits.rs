@@ -11,8 +11,8 @@ pub(crate) use rialto_gateway_http::limits::{
 #[cfg(test)]
 pub(crate) use rialto_gateway_io::limits::{EDGE_TLS_UNSENT_BYTES_MAX, TCP_KEEPALIVE};
 pub(crate) use rialto_gateway_tunnel::limits::{
-    LISTEN_BACKLOG, OUTAGE_MAX_DEFAULT, SLOW_RESPONSE_TIME_MAX, TUNNEL_MTU_MAX,
-    TUNNEL_SEND_WINDOW_BYTES, TUNNEL_SHORT_PATH, UDP_QUEUE_MAX,
+    OUTAGE_MAX_DEFAULT, SLOW_RESPONSE_TIME_MAX, TUNNEL_MTU_MAX, TUNNEL_SEND_WINDOW_BYTES,
+    TUNNEL_SHORT_PATH, UDP_QUEUE_MAX,
 };
 pub(crate) use rialto_types::limits::*;
 
@@ -174,14 +174,6 @@ pub(crate) const TASKS_IDLE_MAX: usize = 128;
 pub(crate) const CLIENT_TASKS_IDLE_MAX: usize = 16;
 /// Timeout for the header of a stream that a peer opened.
 pub(crate) const STREAM_HEADER_TIME_MAX: Duration = Duration::from_secs(5);
-/// Bytes that a relay reads from a socket at once.
-pub(crate) const RELAY_READ_BYTES_MAX: usize = 64 * 1024;
-/// A reset is forwarded no sooner than this delay, and this many round trips, after the last data.
-/// Otherwise it would discard data in flight. The delay allows for one lost packet.
-pub(crate) const RELAY_RESET_DELAY: Duration = Duration::from_millis(50);
-pub(crate) const RELAY_RESET_ROUND_TRIPS: u32 = 3;
-/// How long a stalled reader may still read a relay's buffered data after the sender has reset.
-pub(crate) const RELAY_BROKEN_GRACE: Duration = Duration::from_secs(1);
 /// Interval at which a worker checks its peers and runs health timers. A tenth of the idle time
 /// after which a peer is dead.
 pub(crate) const WORKER_TICK: Duration = Duration::from_millis(100);

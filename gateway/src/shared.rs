@@ -1,12 +1,16 @@
 //! The per-worker state that all flows use. It never leaves the worker's thread.
 
+use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use rialto_gateway_io::datagrams::UdpBatcher;
 use rialto_gateway_io::scratch::ScratchBuffer;
+use rialto_gateway_relay::machine::MachineTls;
+use rialto_gateway_relay::reset::ConnectionSet;
 use rialto_gateway_tunnel::pool::{PeerId, TunnelPool};
-use rialto_types::id::ServiceName;
+use rialto_types::id::{InstanceId, ServiceName};
+use rialto_wire::identity::Identity;
 
 use crate::access_log::AccessLog;
 use crate::jwt::TokenVerifier;
@@ -43,8 +47,29 @@ pub(crate) struct WorkerState {
     pub(crate) scratch: ScratchBuffer,
     pub(crate) udp_batcher: UdpBatcher,
     pub(crate) tokens: TokenVerifier,
+    pub(crate) machines: Rc<MachineLinks>,
     /// The setting `tunnel.earlyData`.
     pub(crate) sends_early_data: bool,
+}
+
+/// The connections from and to the other machines of a fleet.
+#[derive(Debug)]
+pub(crate) struct MachineLinks {
+    pub(crate) tls: MachineTls,
+    pub(crate) hosts: ConnectionSet<InstanceId>,
+    /// The connections of hosts' unlisted users, by source address.
+    pub(crate) anonymous: ConnectionSet<IpAddr>,
+}
+
+impl MachineLinks {
+    pub(crate) fn new(identity: &Identity, metrics: &Metrics) -> Rc<Self> {
+        let (budget, endpoints) = (metrics.memory.clone(), metrics.endpoint_tls.clone());
+        Rc::new(Self {
+            tls: MachineTls { identity: identity.clone(), budget, endpoints },
+            hosts: ConnectionSet::default(),
+            anonymous: ConnectionSet::default(),
+        })
+    }
 }
 
 /// The worker's buffers for what it records about each flow.

@@ -5,12 +5,12 @@
 //! elsewhere without anything having been delivered. The client's bytes wait in the kernel.
 //! `early_data` has the exceptions, which save a round trip on a long path.
 
+use rialto_gateway_relay::copy::TcpRelayError;
 use rialto_routing::failure::retry::AttemptFailure;
 use rialto_routing::health::EndpointOutcome;
 use rialto_types::error::{Chain, Code};
 use rialto_types::resource::service::{AppProtocol, Transport};
 
-use self::copy::TcpRelayError;
 use crate::call::dial::{EndpointSocket, TlsDialer};
 use crate::call::outbound::revoked_by_peer;
 use crate::call::{AttemptError, EndpointAttempt};
@@ -18,7 +18,6 @@ use crate::limits;
 use crate::observe::FlowInfo;
 use crate::shared::WorkerState;
 
-mod copy;
 pub(crate) mod detection;
 mod early_data;
 pub(crate) mod inbound;

@@ -3,6 +3,8 @@
 use std::time::Instant;
 
 use bytes::Bytes;
+use futures::future::LocalBoxFuture;
+use rialto_gateway_relay::copy::BandwidthLimit;
 use rialto_routing::admission::rate::bytes::{
     self as limit, ByteGrant, DatagramDirection, DatagramLimiter,
 };
@@ -57,5 +59,15 @@ impl Throttle<'_> {
             }
             passes
         });
+    }
+}
+
+impl BandwidthLimit for Throttle<'_> {
+    fn is_limited(&self) -> bool {
+        self.is_limited()
+    }
+
+    fn acquire(&self, ready: usize) -> LocalBoxFuture<'_, usize> {
+        Box::pin(self.wait(self.reserve(ready)))
     }
 }

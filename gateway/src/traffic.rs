@@ -249,6 +249,12 @@ impl TrafficKeyRef<'_> {
     }
 }
 
+impl rialto_gateway_relay::copy::ByteCounter for TrafficCounter {
+    fn add_bytes(&self, read: u64, written: u64) {
+        self.add_bytes(read, written);
+    }
+}
+
 impl TrafficCounter {
     fn new(key: Option<TrafficKey>) -> Self {
         Self {

@@ -36,8 +36,8 @@ use crate::jwt::TokenVerifier;
 use crate::limits;
 use crate::metrics::{PeerEvent, Side, SideCounters};
 use crate::shared::{
-    DemandTracker, DrainPhase, FlowGuard, FlowTelemetry, FlowTracker, HealthTracker, TableStore,
-    Tables, WorkerState,
+    DemandTracker, DrainPhase, FlowGuard, FlowTelemetry, FlowTracker, HealthTracker, MachineLinks,
+    TableStore, Tables, WorkerState,
 };
 use crate::traffic::TrafficCounters;
 use crate::udp_flows::UdpFlows;
@@ -48,6 +48,7 @@ mod drain;
 mod explain;
 mod flows;
 mod inspect;
+mod machines;
 mod run;
 
 pub(crate) use flows::Frontend;
@@ -101,20 +102,17 @@ impl Worker {
                 weak.upgrade().ok_or(IdentityError::NotRunning)?.identify(certificates)
             });
             let on_event = Box::new(callback(worker, Self::handle_pool_event));
+            let id = gateway.clone();
+            let pool = TunnelPool::start(endpoint, id, siblings, authenticate, on_event);
             let shared = Rc::new(WorkerState {
                 tables: TableStore::new(Tables::empty(options.cluster)),
                 health: HealthTracker::new(Box::new(callback(worker, Self::handle_notice))),
                 flows: FlowTracker::new(&metrics),
                 udp_flows: UdpFlows::new(options.udp, metrics.udp_evictions.clone()),
-                pool: TunnelPool::start(
-                    endpoint,
-                    gateway.clone(),
-                    siblings,
-                    authenticate,
-                    on_event,
-                ),
+                pool,
                 demand: DemandTracker::default(),
                 loops: Default::default(),
+                machines: MachineLinks::new(&identity, &metrics),
                 scratch: ScratchBuffer::new(metrics.memory.clone()),
                 metrics,
                 telemetry,

@@ -6,6 +6,8 @@ use rialto_types::format::Format;
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct LinkStatus {
     pub connected: bool,
+    /// The control plane responds, but the agent of another machine has the session.
+    pub is_standby: bool,
     /// The revision of the last committed report.
     pub committed: Option<u64>,
     /// Why the last report was refused, or the last session ended.

@@ -10,8 +10,9 @@ use std::time::Duration;
 use rialto_types::backend_tls::{EndpointTls, TlsTable};
 use rialto_types::edge::CertificateFiles;
 use rialto_types::id::{InstanceId, Namespace, ResourceName, ServiceName, ZoneName};
-use rialto_types::local::{LocalCaller, UnidentifiedCallers};
+use rialto_types::local::{FleetAccess, LocalCaller, UnidentifiedCallers};
 use rialto_types::report::{ReportedExport, VirtualIps};
+use rialto_types::resource::cluster::GatewayAddress;
 use rialto_types::resource::service::{AppProtocol, ServiceOrigin, ServicePort};
 use rialto_types::resource::stateful::ExportOptions;
 use rialto_wire::grpc::Routing;
@@ -51,6 +52,9 @@ pub struct Registry {
     pub virtual_ips: Option<VirtualIps>,
     /// Objects that cannot be read and are left out, each with the reason.
     pub skipped: Vec<String>,
+    /// The main loop adds what the fleet's other machines have.
+    pub fleet: Arc<FleetAccess>,
+    pub other_gateways: Vec<GatewayAddress>,
     /// For each terminating gateway, whether the platform still routes connections to it.
     pub routing: BTreeMap<InstanceId, Routing>,
     /// Whether a fleet's endpoints may have loopback addresses.
@@ -70,7 +74,8 @@ impl Registry {
     }
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub struct RegistryService {
     pub origin: Option<Box<ServiceOrigin>>,
     pub ports: Vec<RegistryPort>,
@@ -87,7 +92,8 @@ pub struct RegistryService {
     pub check: Option<HealthCheckSpec>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub struct RegistryPort {
     pub name: Option<rialto_types::id::PortName>,
     /// What clients dial.
@@ -105,7 +111,8 @@ impl RegistryPort {
     }
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub struct RegistryEndpoint {
     pub address: IpAddr,
     pub hostname: Option<ResourceName>,
@@ -145,7 +152,8 @@ impl fmt::Display for Lookup {
     }
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub struct HealthCheckSpec {
     pub probe: ProbeKind,
     /// The service port that is checked.
@@ -154,6 +162,7 @@ pub struct HealthCheckSpec {
     pub timeout: Duration,
     pub unhealthy_after: u32,
     pub healthy_after: u32,
+    #[serde(skip)]
     pub tls: Option<CheckTls>,
 }
 
@@ -175,7 +184,8 @@ impl HealthCheckSpec {
     }
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "camelCase")]
 pub enum ProbeKind {
     /// Healthy if it accepts a connection.
     Tcp,

@@ -2,11 +2,9 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::time::Duration;
 
-use socket2::SockRef;
+use rialto_wire::probe::probe_tcp;
 use tokio::io::AsyncWriteExt as _;
-use tokio::net::TcpSocket;
 
 use rialto_types::usage::EndpointUsage;
 
@@ -56,16 +54,6 @@ pub(super) async fn run(
             }
         }
     }
-}
-
-/// Checks that the port is open without involving the application: the connection is reset before
-/// the handshake's final ACK is sent. Some applications treat clients that connect and send nothing
-/// as attackers; MySQL blocks an address after a hundred such connections.
-async fn probe_tcp(address: SocketAddr) -> io::Result<()> {
-    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
-    SockRef::from(&socket).set_tcp_quickack(false)?;
-    let stream = socket.connect(address).await?;
-    SockRef::from(&stream).set_linger(Some(Duration::ZERO))
 }
 
 /// Returns the status of `GET path` and the reported load. Drops the connection without reading the

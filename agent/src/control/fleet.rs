@@ -11,7 +11,7 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use super::{Joined, spawn};
+use super::{AgentAdmin, Joined, spawn};
 use crate::config::{Config, RegistrySource};
 use crate::discovery::fleet::FleetProvider;
 use crate::discovery::names::NameWatcher;
@@ -21,9 +21,14 @@ use crate::discovery::registration::server;
 use crate::discovery::source::SourceWatcher;
 use crate::discovery::state::DiscoveryState;
 use crate::discovery::store::StateFile;
+use crate::documents::Outputs;
+use crate::feed::ComponentFindings;
 use crate::kubernetes::import::SnapshotForwarder;
 use crate::limits;
-use crate::link::LinkStatus;
+use crate::link::FindingSources;
+use crate::machines::roster::Roster;
+use crate::machines::server::FleetService;
+use crate::machines::tasks::{MachineTasks, ROSTER_FILE};
 use crate::metrics::Metrics;
 use crate::provider::Lookup;
 use crate::provider::static_file::StaticFile;
@@ -43,14 +48,15 @@ pub(super) fn start(
     joined: &Joined<'_>,
     metrics: &Metrics,
     findings: &watch::Sender<Vec<Finding>>,
-    (link, registrations): (watch::Receiver<LinkStatus>, Option<TcpListener>),
+    (admin, registrations): (&AgentAdmin, Option<TcpListener>),
 ) -> anyhow::Result<Option<FleetProvider>> {
     let RegistrySource::Static(path) = &config.registry else { return Ok(None) };
     let state = watch::Sender::new(DiscoveryState::default());
     let file = |name: &str| StateFile::new(&config.data_folder, name);
     let metrics = || metrics.discovery.clone();
     let (lookups, wanted) = watch::channel(BTreeSet::new());
-    let snapshot = follow(tasks, config, joined, wanted.clone());
+    let link = admin.link.subscribe();
+    let snapshot = follow(tasks, config, joined, admin, wanted.clone());
     for source in &config.discovery.sources {
         let owner = source.publish.as_ref().and_then(|publish| publish.owner.as_ref());
         let owner = owner.map_or(joined.cluster.as_str(), |owner| owner.as_str());
@@ -88,21 +94,62 @@ pub(super) fn start(
     Ok(Some(FleetProvider::new(StaticFile::new(path), state, lookups, findings.clone())))
 }
 
-/// Subscribes to the cluster's snapshot, once a publisher or an endpoint's name needs it.
+/// Subscribes to the cluster's snapshot, once a publisher, a host or an endpoint's name needs it.
 fn follow(
     tasks: &mut JoinSet<&'static str>,
     config: &Config,
     joined: &Joined<'_>,
+    admin: &AgentAdmin,
     mut names: watch::Receiver<BTreeSet<Lookup>>,
 ) -> watch::Receiver<Option<Arc<Snapshot>>> {
-    let (snapshot, updates) = watch::channel(None);
+    let (snapshot, mut roster) = (admin.snapshot.clone(), admin.roster.subscribe());
+    let updates = snapshot.subscribe();
     let (bridges, dir) = (joined.bridges.clone(), config.data_folder.join("snapshot"));
     let subscription = subscribe::Config { bridges, dir, agent: Default::default() };
     let forwarder = Arc::new(SnapshotForwarder { snapshot });
     let publishes = config.discovery.sources.iter().any(|source| source.publish.is_some());
     spawn(tasks, "the snapshot's subscription", async move {
-        let _ = names.wait_for(|names| publishes || !names.is_empty()).await;
+        tokio::select! {
+            _ = names.wait_for(|names| publishes || !names.is_empty()) => {}
+            _ = roster.wait_for(|roster| !roster.hosts.is_empty()) => {}
+        }
         subscribe::watch_snapshot(subscription, forwarder, watch::Sender::default()).await;
     });
     updates
+}
+
+/// Follows the fleet's other machines. In Kubernetes the roster stays empty.
+pub(super) fn start_machines(
+    tasks: &mut JoinSet<&'static str>,
+    config: &Config,
+    joined: &Joined<'_>,
+    admin: &AgentAdmin,
+    (outputs, own_findings, findings): (
+        &Outputs,
+        &FindingSources,
+        &watch::Sender<ComponentFindings>,
+    ),
+) -> watch::Receiver<Roster> {
+    if joined.in_cluster.is_none() {
+        let file = StateFile::new(&config.data_folder, ROSTER_FILE);
+        admin.roster.send_replace(file.load().unwrap_or_default());
+        let (cluster, bridges, roster) =
+            (joined.cluster.clone(), joined.bridges.clone(), admin.roster.clone());
+        let (shared, names, trust) = Default::default();
+        let machines = MachineTasks {
+            service: FleetService { cluster, bridges, roster, shared, names, trust },
+            config: config.fleet.clone(),
+            agent: config.id.clone(),
+            dir: joined.dir.clone(),
+            file,
+            own: outputs.machine.subscribe(),
+            own_findings: own_findings.clone(),
+            findings: findings.clone(),
+            snapshot: admin.snapshot.subscribe(),
+            link: admin.link.clone(),
+            external: admin.external_specs.clone(),
+        };
+        spawn(tasks, "the contact with other machines", machines.run());
+    }
+    admin.roster.subscribe()
 }

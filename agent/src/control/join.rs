@@ -16,6 +16,9 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
 use crate::config::Config;
+use crate::discovery::store::StateFile;
+use crate::machines::roster::Roster;
+use crate::machines::tasks::ROSTER_FILE;
 use crate::{limits, link};
 
 /// Returns the persisted identity if it is usable, or else redeems the join token.
@@ -40,13 +43,19 @@ pub(super) async fn load_or_join(config: &Config, dir: &IdentityDir) -> anyhow::
     };
     let token = read_token(path)?;
     anyhow::ensure!(
-        token.role == JoinRole::Agent,
+        token.role.role() == Role::Agent,
         "the join token is for a {}, not for an agent; make one with \
          `rialto join token --cluster NAME`",
         token.role
     );
     let redeemed = enroll::redeem(&token, &config.id, "").await;
     let (enrolled, _) = redeemed.context("the join token was not redeemed")?;
+    if token.role == JoinRole::Standby {
+        let roster = Roster { awaits_peer: true, ..Roster::default() };
+        std::fs::create_dir_all(&config.data_folder).context("cannot create `dataFolder`")?;
+        let is_saved = StateFile::new(&config.data_folder, ROSTER_FILE).save(roster).await;
+        anyhow::ensure!(is_saved, "cannot write to `dataFolder`");
+    }
     dir.store_joined(&enrolled, &token).context("cannot store the new identity")?;
     tracing::info!(id = %enrolled.svid.id(), "joined the federation");
     Ok(enrolled)

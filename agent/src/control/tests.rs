@@ -219,6 +219,7 @@ async fn start_control_plane(stop: &CancellationToken) -> (StubControlPlane, Str
     }
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a listener");
     let token = JoinToken {
+        fleet: None,
         name: "token".parse().expect("a name"),
         secret: hex(&[7; 32]),
         role: JoinRole::Agent,

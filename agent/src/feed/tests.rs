@@ -97,6 +97,7 @@ fn table(revision: u64, endpoints: u8) -> Arc<LocalTable> {
     let endpoints = (0..endpoints).map(endpoint).collect();
     Arc::new(LocalTable {
         tls: Default::default(),
+        fleet: Default::default(),
         cluster: "east".parse().expect("a cluster name"),
         epoch: 1,
         revision,

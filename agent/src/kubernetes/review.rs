@@ -109,7 +109,7 @@ impl ServiceAccounts {
             (Role::Gateway, _) => (namespace, self.gateway.clone()),
             (Role::Dns, _) => (namespace, self.dns.clone()),
             (Role::Edge, Some(gateway)) => (gateway.namespace.as_str(), edge_object_name(gateway)),
-            (Role::Agent | Role::Member | Role::Edge, _) => {
+            (Role::Agent | Role::Member | Role::Edge | Role::Host, _) => {
                 return refuse(format!("a pod does not become an {role}"));
             }
         };

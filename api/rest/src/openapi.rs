@@ -5,6 +5,7 @@ use rialto_types::api::ObjectStatus;
 use rialto_types::error::Problem;
 use rialto_types::object::{Category, Kind, Metadata};
 use rialto_types::resource::cluster::ClusterStatus;
+use rialto_types::resource::host::HostStatus;
 use rialto_types::resource::service::ServiceStatus;
 use schemars::generate::SchemaSettings;
 use schemars::{JsonSchema, SchemaGenerator};
@@ -128,6 +129,7 @@ impl OpenApiBuilder {
             Category::Export | Category::Route | Category::Policy | Category::Naming => {
                 Some(self.schema::<ObjectStatus>())
             }
+            Category::Host => Some(self.schema::<HostStatus>()),
             Category::Plain => None,
         };
         let mut metadata = self.schema::<Metadata>();

@@ -237,7 +237,7 @@ impl SpiffeId {
         let (role, id) = rest.split_once('/')?;
         match role.parse().ok()? {
             Role::Edge => self.as_edge().map(|(_, id)| (Role::Edge, id)),
-            role @ (Role::Member | Role::Agent | Role::Gateway | Role::Dns) => {
+            role @ (Role::Member | Role::Agent | Role::Gateway | Role::Dns | Role::Host) => {
                 Some((role, id.parse().ok()?))
             }
         }
@@ -300,6 +300,8 @@ pub enum Role {
     Dns,
     /// A process of an edge gateway.
     Edge,
+    /// The host proxy of a fleet's machine.
+    Host,
 }
 
 impl Role {
@@ -310,6 +312,7 @@ impl Role {
             Role::Gateway => "gateway",
             Role::Dns => "dns",
             Role::Edge => "edge",
+            Role::Host => "host",
         }
     }
 }
@@ -323,9 +326,9 @@ impl fmt::Display for Role {
 impl FromStr for Role {
     type Err = Error;
     fn from_str(text: &str) -> Result<Self, Error> {
-        let roles = [Role::Member, Role::Agent, Role::Gateway, Role::Dns, Role::Edge];
+        let roles = [Role::Member, Role::Agent, Role::Gateway, Role::Dns, Role::Edge, Role::Host];
         let found = roles.into_iter().find(|role| role.as_str() == text);
-        found.ok_or_else(|| invalid("role", text, "member, agent, gateway, dns or edge"))
+        found.ok_or_else(|| invalid("role", text, "member, agent, gateway, dns, edge or host"))
     }
 }
 

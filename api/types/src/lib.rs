@@ -23,6 +23,7 @@ pub mod duration;
 pub mod edge;
 pub mod error;
 pub mod finding;
+pub mod fleet;
 pub mod format;
 pub mod id;
 pub mod limits;

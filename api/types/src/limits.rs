@@ -344,3 +344,15 @@ pub const EDGE_CLIENT_RANGES_MAX: usize = 256;
 pub const CA_BUNDLE_BYTES_MAX: usize = 64 * 1024;
 /// The CA certificates of a cluster's BackendTLSPolicies: a quarter of the largest message.
 pub const BACKEND_TLS_BYTES_MAX: usize = 2 * 1024 * 1024;
+
+/// Machines of one fleet. Each keeps a connection to every agent.
+pub const HOSTS_PER_FLEET_MAX: usize = 2_000;
+/// Identities, and services, in one token for hosts. A fleet's table repeats them for each host.
+pub const HOST_PATTERNS_MAX: usize = 16;
+/// Services of one host, which probes them every second.
+pub const HOST_SERVICES_MAX: usize = 64;
+/// A host is not forgotten while it reconnects, and is not kept once its certificate is useless.
+pub const HOST_FORGET_AFTER_MIN: Duration = Duration::from_secs(10);
+pub const HOST_FORGET_AFTER_MAX: Duration = CERTIFICATE_GRACE;
+/// How often an agent asks for its fleet's members, and so how long a revocation takes.
+pub const FLEET_POLL_INTERVAL: Duration = Duration::from_secs(1);

@@ -15,6 +15,10 @@ use crate::id::{AccountName, ClusterName, Namespace, ResourceName, ServiceName, 
 use crate::resource::service::Transport;
 use crate::usage::EndpointUsage;
 
+mod fleet;
+
+pub use fleet::{EndpointProxy, FleetAccess};
+
 /// The local cluster's endpoints and callers. Unchanged entries are shared with the previous table.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -32,6 +36,8 @@ pub struct LocalTable {
     pub usage: BTreeMap<ServiceName, EndpointUsage>,
     #[serde(default, skip_serializing_if = "is_default")]
     pub tls: Arc<TlsTable>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub fleet: Arc<FleetAccess>,
     #[serde(default, skip_serializing_if = "is_default")]
     pub unidentified: UnidentifiedCallers,
 }
@@ -60,6 +66,8 @@ pub struct LocalChange {
     /// The new one, if it has changed.
     #[serde(default, skip_serializing_if = "is_default")]
     pub tls: Option<Arc<TlsTable>>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub fleet: Option<Arc<FleetAccess>>,
     /// The fields of [`UnidentifiedCallers`] that have changed.
     #[serde(default, skip_serializing_if = "is_default")]
     pub pending: Option<Arc<BTreeSet<LocalCaller>>>,
@@ -78,6 +86,18 @@ impl LocalTable {
     pub fn without_usage(&self) -> Self {
         let (usage, unidentified) = Default::default();
         Self { usage, unidentified, ..self.clone() }
+    }
+
+    /// An older gateway would dial a proxied endpoint directly.
+    fn without_fleet(&self) -> Self {
+        let mut table = Self { fleet: Arc::default(), ..self.clone() };
+        for (service, proxied) in &self.fleet.proxied {
+            let Some(endpoints) = table.services.get_mut(service) else { continue };
+            let is_direct =
+                |it: &&LocalEndpoint| !it.targets().any(|(_, at)| proxied.contains_key(&at));
+            *endpoints = endpoints.iter().filter(is_direct).cloned().collect();
+        }
+        table
     }
 
     /// A gateway without TLS to endpoints gets no port that a policy on its ServiceImport encrypts.
@@ -114,6 +134,9 @@ impl LocalTable {
         if reader < Format::NINTH && self.has_placement() {
             return Arc::new(self.without_placement()).for_reader(reader);
         }
+        if reader < Format::NINTH && !is_default(&self.fleet) {
+            return Arc::new(self.without_fleet()).for_reader(reader);
+        }
         if reader < Format::NINTH && !is_default(&self.unidentified) {
             let unidentified = UnidentifiedCallers::default();
             return Arc::new(Self { unidentified, ..(*self).clone() }).for_reader(reader);
@@ -149,6 +172,7 @@ impl LocalChange {
             },
             usage: differences(&before.usage, &after.usage),
             tls: (before.tls != after.tls).then(|| after.tls.clone()),
+            fleet: (before.fleet != after.fleet).then(|| after.fleet.clone()),
             pending: (old.pending != new.pending).then(|| new.pending.clone()),
             nodes: (old.nodes != new.nodes).then(|| new.nodes.clone()),
         }
@@ -163,6 +187,7 @@ impl LocalChange {
         }
         apply_delta(&mut after.usage, self.usage);
         after.tls = self.tls.unwrap_or(after.tls);
+        after.fleet = self.fleet.unwrap_or(after.fleet);
         after.unidentified.pending = self.pending.unwrap_or(after.unidentified.pending);
         after.unidentified.nodes = self.nodes.unwrap_or(after.unidentified.nodes);
         after

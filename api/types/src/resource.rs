@@ -2,6 +2,7 @@
 
 pub mod cluster;
 pub mod direct_access;
+pub mod host;
 pub mod import;
 pub mod naming;
 pub mod owner;

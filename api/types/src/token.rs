@@ -1,5 +1,7 @@
 //! The contents of a join token: all that a machine needs to find and trust the control plane.
 
+use std::net::SocketAddr;
+
 use serde::{Deserialize, Serialize};
 
 use crate::id::{ClusterName, ResourceName};
@@ -18,6 +20,17 @@ pub struct JoinToken {
     /// `HOST:PORT` of the control plane nodes' gRPC listeners.
     pub bridges: Vec<String>,
     /// SHA-256 of the control plane's CA certificate (DER), in hex. It authenticates the server.
+    pub fingerprint: String,
+    /// Only for hosts, which may not be able to reach the control plane.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fleet: Option<FleetContacts>,
+}
+
+/// A fleet's agents at the time when a token was issued.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FleetContacts {
+    pub agents: Vec<SocketAddr>,
+    /// SHA-256 of the fleet's CA certificate, in hex.
     pub fingerprint: String,
 }
 

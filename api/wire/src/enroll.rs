@@ -39,6 +39,7 @@ use crate::limits;
 use crate::subscribe::Backoff;
 use crate::transport;
 
+pub mod host;
 mod renewal;
 
 pub use renewal::{install, keep_renewed};
@@ -295,6 +296,7 @@ pub fn redeem<'a>(
             id: id.to_string(),
             address: address.to_owned(),
             format: Format::CURRENT.into(),
+            ..RedeemRequest::default()
         };
         let mut credentials = retry(|| {
             let mut client = client.clone();

@@ -1,11 +1,13 @@
 //! TCP probes, by which an agent compares what it reaches with what its gateways reach.
 
 use std::collections::BTreeSet;
+use std::io;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use futures::{StreamExt, stream};
-use tokio::net::TcpStream;
+use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
@@ -86,4 +88,14 @@ impl GatewayProbes {
             }
         });
     }
+}
+
+/// Checks that the port is open without involving the application: the connection is reset before
+/// the handshake's final ACK is sent. Some applications treat clients that connect and send nothing
+/// as attackers; MySQL blocks an address after a hundred such connections.
+pub async fn probe_tcp(address: SocketAddr) -> io::Result<()> {
+    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+    socket2::SockRef::from(&socket).set_tcp_quickack(false)?;
+    let stream = socket.connect(address).await?;
+    socket2::SockRef::from(&stream).set_linger(Some(Duration::ZERO))
 }

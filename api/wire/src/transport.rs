@@ -24,6 +24,10 @@ pub const ALPN: &[u8] = b"h2";
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PeerIdentity(pub Option<SpiffeId>);
 
+/// Request extension: the sender's address, over TLS.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct PeerAddress(pub Option<std::net::IpAddr>);
+
 /// Request extension: which user's process sent the request over a Unix socket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PeerUser {

@@ -157,6 +157,7 @@ fn a_join_token_with_a_random_secret_can_be_pasted() {
     let secret = TokenSecret::join_token(random_bytes().expect("random"));
     let anchor = STANDARD.decode(&issuer.certificate).expect("base64");
     let made = rialto_types::token::JoinToken {
+        fleet: None,
         name: "east-1".parse().expect("a name"),
         secret: secret.reveal().into(),
         role: rialto_types::resource::cluster::JoinRole::Agent,

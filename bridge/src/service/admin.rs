@@ -18,7 +18,7 @@ use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, InstanceId, ResourceName, Revision};
 use rialto_types::object::{Metadata, Resource, Spec};
 use rialto_types::resource::cluster::{
-    JoinTokenIssued, JoinTokenRequest, JoinTokenSpec, bridge_trust_domain,
+    JoinRole, JoinTokenIssued, JoinTokenRequest, JoinTokenSpec, bridge_trust_domain,
 };
 use rialto_types::token::JoinToken;
 use rialto_wire::digest::hex;
@@ -66,6 +66,8 @@ impl AdminApi for AdminService {
             secret_hash: secret.hash(),
             expires_at,
             used_at: None,
+            hosts: request.hosts.clone(),
+            revoked: Vec::new(),
         };
         let anchor = {
             let state = self.node.store.read();
@@ -83,7 +85,12 @@ impl AdminApi for AdminService {
         }
         let action = Action::CreateToken { name: name.clone(), spec };
         self.node.commit(context.user.actor, context.reason, action).await?;
+        let fleet = match request.cluster.as_ref().filter(|_| request.role == JoinRole::Host) {
+            Some(cluster) => Some(super::fleet::contacts(&self.node, cluster).await),
+            None => None,
+        };
         let text = token::encode(&JoinToken {
+            fleet,
             name,
             secret: secret.reveal().to_string(),
             role: request.role,

@@ -36,6 +36,9 @@ pub(super) fn issue_certificate(
         let text = format!("`{id}` is not a Rialto component");
         return Err(Problem::new(Code::IdentityRefused, text));
     }
+    if let (Some((Role::Host, name)), Some(cluster)) = (id.as_component(), cluster_of(&id)) {
+        super::fleet::check_member(node, &cluster, &name)?;
+    }
     // Nodes of the previous release cannot read the liveness of a subscriber with this role.
     if id.as_edge().is_some() && node.store.format() < Format::EIGHTH {
         let problem = Problem::new(Code::IdentityRefused, "edge gateways need a finished upgrade");
@@ -54,7 +57,7 @@ fn delegated_id(caller: &SpiffeId, request: &IssueRequest) -> ApiResult<SpiffeId
         )));
     };
     let role: Role = request.role.parse().map_err(|error| malformed_token(&error))?;
-    if !matches!(role, Role::Gateway | Role::Dns | Role::Edge) {
+    if !matches!(role, Role::Gateway | Role::Dns | Role::Edge | Role::Host) {
         return Err(refuse(format!("an agent may not ask for a certificate of a {role}")));
     }
     let instance: InstanceId = request.id.parse().map_err(|error| malformed_token(&error))?;

@@ -13,8 +13,9 @@ use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, Role};
 use rialto_wire::grpc::control_server::Control;
 use rialto_wire::grpc::{
-    AgentMessage, AgentReply, BridgeMessage, Credentials, Heartbeat, ImportReply, ImportRequest,
-    IssueRequest, LeaveReply, LeaveRequest, SubscriberMessage, problem_to_status,
+    AgentMessage, AgentReply, BridgeMessage, Credentials, FleetReply, Heartbeat, ImportReply,
+    ImportRequest, IssueRequest, Json, LeaveReply, LeaveRequest, SubscriberMessage,
+    problem_to_status,
 };
 use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
@@ -22,7 +23,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::certificates::{authenticate_component, edge_gateway, issue_certificate};
-use super::imports;
+use super::{fleet, imports};
 use crate::node::Node;
 use crate::{limits, trust};
 use subscription::Subscription;
@@ -84,10 +85,28 @@ impl Control for ControlService {
         &self,
         request: Request<ImportRequest>,
     ) -> Result<Response<ImportReply>, Status> {
-        let (cluster, ..) =
-            authenticate_component(request.extensions(), &[Role::Gateway, Role::Dns, Role::Edge])?;
+        let (cluster, ..) = authenticate_component(
+            request.extensions(),
+            &[Role::Gateway, Role::Dns, Role::Edge, Role::Agent],
+        )?;
         let reply = imports::serve_request(&self.node, &cluster, request.into_inner()).await;
         reply.map(Response::new).map_err(|problem| problem_to_status(&problem))
+    }
+
+    async fn poll_fleet(&self, request: Request<Json>) -> Result<Response<FleetReply>, Status> {
+        let (cluster, role, id) =
+            authenticate_component(request.extensions(), &[Role::Agent, Role::Host])?;
+        let table = if role == Role::Host {
+            fleet::serve_host(&self.node, &cluster, &id).map(Some)
+        } else {
+            let poll = request.get_ref().parse()?.unwrap_or_default();
+            fleet::serve_agent(&self.node, &cluster, id, poll).await
+        };
+        let table = table.map_err(|problem| problem_to_status(&problem))?.as_ref().map(Json::of);
+        Ok(Response::new(FleetReply {
+            table,
+            heartbeat: Some(build_heartbeat(&self.node, &cluster)),
+        }))
     }
 
     async fn leave(&self, request: Request<LeaveRequest>) -> Result<Response<LeaveReply>, Status> {

@@ -26,7 +26,7 @@ impl JoinCommand {
     pub(super) fn new(node: &Node, request: &JoinTokenRequest) -> ApiResult<Self> {
         match (request.platform, request.role, &request.cluster) {
             (Platform::Machine, JoinRole::Member, _) => Ok(Self::Member),
-            (Platform::Machine, JoinRole::Agent, _) => Ok(Self::Machine),
+            (Platform::Machine, _, _) => Ok(Self::Machine),
             (Platform::Kubernetes, JoinRole::Agent, Some(cluster)) => {
                 let domain = trust_domain(cluster);
                 let state = node.store.read();

@@ -11,7 +11,7 @@ use rialto_rest::secret::TokenSecret;
 use rialto_rest::server::ApiResult;
 use rialto_types::error::{Code, Problem};
 use rialto_types::format::Format;
-use rialto_types::id::{ClusterName, InstanceId, ResourceName, SpiffeId};
+use rialto_types::id::{ClusterName, InstanceId, ResourceName, Role, SpiffeId};
 use rialto_types::resource::cluster::{JoinRole, JoinTokenSpec};
 use rialto_wire::grpc::join_server::Join;
 use rialto_wire::grpc::{
@@ -20,7 +20,8 @@ use rialto_wire::grpc::{
 use rialto_wire::identity::now;
 use tonic::{Request, Response, Status};
 
-use super::certificates::{issue_credentials, malformed_token};
+use super::certificates::{authenticate_component, issue_credentials, malformed_token};
+use super::fleet;
 use crate::limits;
 use crate::node::Node;
 use crate::problem::unexpected_outcome;
@@ -39,23 +40,46 @@ impl Join for JoinService {
         &self,
         request: Request<RedeemRequest>,
     ) -> Result<Response<Credentials>, Status> {
-        let redeemed = self.redeem_token(request.into_inner()).await;
+        let relay = authenticate_component(request.extensions(), &[Role::Agent]).ok();
+        let redeemed = self.redeem_token(request.into_inner(), relay.map(|it| it.0)).await;
         redeemed.map(Response::new).map_err(|problem| problem_to_status(&problem))
     }
 }
 
 impl JoinService {
-    async fn redeem_token(&self, request: RedeemRequest) -> ApiResult<Credentials> {
+    /// `relay` is the cluster of the agent that forwards the request, if one does.
+    async fn redeem_token(
+        &self,
+        request: RedeemRequest,
+        relay: Option<ClusterName>,
+    ) -> ApiResult<Credentials> {
         let name: ResourceName =
             request.token_name.parse().map_err(|error| malformed_token(&error))?;
-        let instance: InstanceId = request.id.parse().map_err(|error| malformed_token(&error))?;
+        let mut instance: InstanceId =
+            request.id.parse().map_err(|error| malformed_token(&error))?;
         let secret_hash = TokenSecret::hash_of(&request.secret);
         self.node.read_barrier().await?;
         // Check before proposing, so that unauthenticated clients cannot fill the log.
         let checked = self.node.store.read().check_join_token(&name, &secret_hash, now()).cloned();
         let spec = checked?;
+        if relay.is_some() && (spec.role != JoinRole::Host || spec.cluster != relay) {
+            return Err(Problem::new(
+                Code::IdentityRefused,
+                "an agent forwards only the tokens of its hosts",
+            ));
+        }
+        match (spec.role, &spec.cluster) {
+            (JoinRole::Host, Some(cluster)) => {
+                instance = fleet::name_host(&self.node, (cluster, &spec), &request, &instance)?
+            }
+            (JoinRole::Standby, Some(cluster)) => {
+                fleet::check_standby(&self.node, cluster, &instance).await?
+            }
+            (_, _) => {}
+        }
         let redeem = RedeemToken { name, secret_hash, instance: instance.clone() };
-        if let Some(cluster) = &spec.cluster {
+        let replaces_agent_of = spec.cluster.as_ref().filter(|_| spec.role == JoinRole::Agent);
+        if let Some(cluster) = replaces_agent_of {
             self.reject_duplicate_agent(cluster, &redeem).await?;
         }
         if spec.role == JoinRole::Member {
@@ -72,7 +96,7 @@ impl JoinService {
         let CommandOutcome::Redeemed(JoinTokenSpec { role, .. }) = outcome else {
             return Err(unexpected_outcome(&outcome));
         };
-        if let Some(cluster) = &spec.cluster {
+        if let Some(cluster) = replaces_agent_of {
             self.fence_previous_agent(cluster, token).await?;
         }
         if role == JoinRole::Member {
@@ -102,7 +126,8 @@ impl JoinService {
         let reason = format!("refused: {text}");
         self.node.commit(actor, Some(reason), Action::RedeemToken(redeem.clone())).await?;
         let hint = "join under another name; or, to replace that agent, stop it first and make a \
-                    new token: this one is used up";
+                    new token: this one is used up; a further gateway machine of a fleet needs \
+                    `rialto join token --standby`";
         let subject = format!("Cluster {cluster}");
         Err(Problem::new(Code::InUse, text).with_subject(subject).with_hint(hint))
     }

@@ -168,7 +168,10 @@ impl ResourceApi for ResourceService {
     ) -> ApiResult<WriteResponse> {
         let checked = self.node.check_change(&context.user, &key, None)?;
         let precondition = combine_preconditions(&key, precondition, checked)?;
-        write(&self.node, Action::Delete { key, precondition }, context).await
+        let warnings = super::fleet::revocation_warnings(&self.node, &key).await;
+        let mut written = write(&self.node, Action::Delete { key, precondition }, context).await?;
+        written.warnings.extend(warnings);
+        Ok(written)
     }
 
     async fn release(

@@ -16,7 +16,7 @@ use crate::trust;
 /// Whether the status of this kind includes liveness data.
 pub(super) fn has_live_status(kind: Kind) -> bool {
     match kind.category() {
-        Category::Cluster | Category::Service => true,
+        Category::Cluster | Category::Service | Category::Host => true,
         Category::Export
         | Category::Route
         | Category::Policy
@@ -55,6 +55,7 @@ impl StatusBuilder {
                 let status = self.cluster_status(&document.metadata.name);
                 document.status = status.and_then(|status| serde_json::to_value(status).ok());
             }
+            Category::Host => status::add_host_status(document, &self.liveness),
             Category::Service => status::add_health(document, &self.liveness),
             Category::Export
             | Category::Route

@@ -2,12 +2,14 @@
 
 use std::fs::{self, Permissions};
 use std::io;
+use std::net::IpAddr;
 use std::os::unix::fs::{PermissionsExt as _, chown};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, ensure};
 use nix::unistd::{User, geteuid};
+use rialto_types::id::{InstanceId, ZoneName};
 use rialto_wire::proxy::HttpProxy;
 
 use crate::confirm::RootConfirmOptions;
@@ -19,6 +21,7 @@ pub(crate) mod admin;
 pub mod node_config;
 mod plan;
 mod unit;
+pub mod workloads;
 
 const SECRET_MODE: u32 = 0o600;
 const PUBLIC_MODE: u32 = 0o644;
@@ -43,6 +46,21 @@ pub struct Join {
     /// `http://[USER:PASSWORD@]HOST:PORT`
     #[arg(long, value_name = "URL", env = "RIALTO_PROXY", hide_env_values = true)]
     proxy: Option<String>,
+    /// The machine's name in its fleet [default: its host name]
+    #[arg(long, conflicts_with = "at_boot")]
+    name: Option<InstanceId>,
+    /// The machine's availability zone
+    #[arg(long)]
+    zone: Option<ZoneName>,
+    /// Where the fleet's other machines reach a gateway machine [default: the address from which
+    /// it reaches the control plane]
+    #[arg(long, value_name = "IP")]
+    fleet_address: Option<IpAddr>,
+    #[command(flatten)]
+    workloads: workloads::WorkloadOptions,
+    /// For an image of a host: install now, and let each machine join when it boots
+    #[arg(long)]
+    at_boot: bool,
     #[command(flatten)]
     consent: RootConfirmOptions,
 }
@@ -66,7 +84,7 @@ pub(crate) async fn join(arguments: &Join) -> anyhow::Result<()> {
     let token = node_config::read_token(&arguments.token_file)?;
     // A non-root user previewing the plan cannot bind port 53, but the DNS proxy will be able to.
     let can_bind = node_config::can_bind_dns_port() || !geteuid().is_root();
-    let addresses = match arguments.outbound_only {
+    let mut addresses = match arguments.outbound_only {
         true => NodeAddresses::outbound_only(&token, can_bind),
         false => NodeAddresses::detect(&token, can_bind)?,
     };
@@ -74,6 +92,7 @@ pub(crate) async fn join(arguments: &Join) -> anyhow::Result<()> {
     let parsed = proxy.map(str::parse::<HttpProxy>).transpose();
     parsed.context("`--proxy` or RIALTO_PROXY is not valid")?;
     let machine = inspect()?;
+    arguments.apply_to(&mut addresses, &machine)?;
     let text = rialto_wire::text_file::read(&arguments.token_file).context("it was read before")?;
     let plan = plan::join(&machine, &addresses, &text, proxy);
     if !arguments.consent.ask(&format!("This machine joins its cluster:\n{}", plan::show(&plan)))? {
@@ -95,24 +114,59 @@ pub(crate) async fn join(arguments: &Join) -> anyhow::Result<()> {
             addresses.dns_port
         ));
     }
-    if machine.has_systemd {
-        unit::wait_until_joined(&token.bridges).await?;
+    if machine.has_systemd && !arguments.at_boot {
+        let agents = token.fleet.iter().flat_map(|it| &it.agents).map(ToString::to_string);
+        unit::wait_until_joined(&Vec::from_iter(agents.chain(token.bridges))).await?;
     }
-    let registry = PATHS.registry;
+    let registry = if token.fleet.is_some() { plan::WORKLOADS_FILE } else { PATHS.registry };
     print::note(&format!("Done. List this machine's services in {registry}."));
-    if !machine.has_systemd {
+    if !machine.has_systemd && !arguments.at_boot {
         let with = if proxy.is_some() { ", with RIALTO_PROXY set" } else { "" };
         print::note(&format!("Start it with `rialto node --config {NODE_CONFIG}`{with}."));
     }
     Ok(())
 }
 
+impl Join {
+    fn apply_to(&self, node: &mut NodeAddresses, machine: &MachineState) -> anyhow::Result<()> {
+        let membership = &mut node.membership;
+        if let Some(text) = &mut membership.workloads {
+            ensure!(
+                !self.outbound_only && self.fleet_address.is_none(),
+                "`--outbound-only` and `--fleet-address` are not for hosts"
+            );
+            *text = self.workloads.render();
+            let path = plan::WORKLOADS_FILE;
+            let is_same = fs::read_to_string(path).is_ok_and(|it| it == *text);
+            ensure!(
+                self.workloads.is_empty() || !machine.has_workloads || is_same,
+                "{path} exists; edit or remove it, or omit `--caller` and `--export`"
+            );
+        } else {
+            ensure!(
+                self.workloads.is_empty() && !self.at_boot,
+                "`--caller`, `--export` and `--at-boot` need a token from `join token --hosts`"
+            );
+        }
+        membership.is_image = self.at_boot;
+        membership.zone.clone_from(&self.zone);
+        membership.address = self.fleet_address;
+        node.name = self.name.clone().unwrap_or_else(|| node.name.clone());
+        Ok(())
+    }
+}
+
 pub(crate) fn leave(arguments: &Leave) -> anyhow::Result<()> {
     unit::ensure_no_separate_units()?;
-    let plan = plan::leave(&inspect()?);
+    let machine = inspect()?;
+    let has_others = machine.is_host || Path::new(PATHS.data).join("agent/machines.json").exists();
+    let plan = plan::leave(&machine);
     if arguments.consent.ask(&format!("This machine leaves its cluster:\n{}", plan::show(&plan)))? {
         execute(&plan)?;
-        print::note("Done. `rialto delete cluster NAME` takes the cluster out of the federation.");
+        print::note(match has_others {
+            true => "Done. `rialto delete host NAME` takes this machine out of its fleet.",
+            false => "Done. `rialto delete cluster NAME` takes the cluster out of the federation.",
+        });
     }
     Ok(())
 }
@@ -126,6 +180,8 @@ fn inspect() -> anyhow::Result<MachineState> {
         has_systemd,
         has_resolved: has_systemd && resolv_conf.contains(RESOLVED_STUB),
         has_global_dns: has_global_dns(),
+        has_workloads: Path::new(plan::WORKLOADS_FILE).exists(),
+        is_host: Path::new(PATHS.data).join("host").exists(),
         has_package: units.iter().any(|dir| dir.join("rialto-node.service").exists()),
         has_user: User::from_name(USER)?.is_some(),
         has_environment_file: Path::new(plan::ENVIRONMENT_FILE).exists(),

@@ -5,6 +5,7 @@ use std::num::NonZeroU16;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use futures::future::{join_all, try_join_all};
 use rialto_agent::discovery::registration::client::{Error, RegistrationClient};
 use rialto_agent::discovery::registration::config::REGISTRATION_ADDRESS;
 use rialto_agent::discovery::registration::request::{
@@ -70,10 +71,10 @@ pub struct InstanceArguments {
     /// The instance's IP address [default: the one that the agent sees]
     #[arg(long)]
     address: Option<IpAddr>,
-    /// The agent's registration listener
+    /// The agent's registration listener; repeat it for each gateway machine of the fleet
     #[arg(long, value_name = "URL", value_parser = |text: &str| BaseUrl::try_from(text.to_owned()))]
     #[arg(default_value = default_agent())]
-    agent: BaseUrl,
+    agent: Vec<BaseUrl>,
     /// A file with one of the agent's registration tokens
     #[arg(long, value_name = "FILE")]
     token_file: PathBuf,
@@ -91,10 +92,10 @@ fn protocol(text: &str) -> Result<AppProtocol, &'static str> {
 }
 
 impl InstanceArguments {
-    fn split(self) -> (RegistrationClient, InstancePath) {
+    fn split(self) -> (Vec<RegistrationClient>, InstancePath) {
         let Self { service, port, address, agent, token_file, ca_file } = self;
-        let client = RegistrationClient::new(agent, token_file, ca_file);
-        (client, InstancePath { service, address, port })
+        let client = |agent| RegistrationClient::new(agent, token_file.clone(), ca_file.clone());
+        (agent.into_iter().map(client).collect(), InstancePath { service, address, port })
     }
 }
 
@@ -103,23 +104,26 @@ pub(crate) fn run(command: RegisterCommand) -> Result<(), CliError> {
     runtime.map_err(CliError::caused_by)?.block_on(async {
         match command {
             RegisterCommand::Register { instance, service_port, protocol, export, ttl, once } => {
-                let (client, path) = instance.split();
+                let (clients, path) = instance.split();
                 let options = RegistrationOptions { ttl, service_port, protocol, export };
                 if once {
-                    return announce(&client.register(&path, &options).await.map_err(failure)?);
+                    let results =
+                        join_all(clients.iter().map(|it| it.register(&path, &options))).await;
+                    return announce(&successes(results)?[0]);
                 }
                 let mut terminate = signal(SignalKind::terminate()).map_err(CliError::caused_by)?;
                 let mut interrupt = signal(SignalKind::interrupt()).map_err(CliError::caused_by)?;
+                let heartbeats = clients.iter().map(|it| keep_registered(it, &path, &options));
                 tokio::select! {
-                    failed = keep_registered(&client, &path, &options) => return failed,
+                    failed = try_join_all(heartbeats) => return failed.map(drop),
                     _ = terminate.recv() => {}
                     _ = interrupt.recv() => {}
                 }
-                deregister(&client, &path).await
+                deregister(&clients, &path).await
             }
             RegisterCommand::Deregister { instance } => {
-                let (client, path) = instance.split();
-                deregister(&client, &path).await
+                let (clients, path) = instance.split();
+                deregister(&clients, &path).await
             }
         }
     })
@@ -169,9 +173,19 @@ fn announce(registration: &Registration) -> Result<(), CliError> {
     ))
 }
 
-async fn deregister(client: &RegistrationClient, path: &InstancePath) -> Result<(), CliError> {
+/// One agent is enough, because a gateway machine may be down.
+fn successes<T>(results: Vec<Result<T, Error>>) -> Result<Vec<T>, CliError> {
+    if results.iter().all(Result::is_err) {
+        return results.into_iter().map(|it| it.map_err(failure)).collect();
+    }
+    print::warnings(results.iter().filter_map(|it| Some(it.as_ref().err()?.to_string())));
+    Ok(results.into_iter().flatten().collect())
+}
+
+async fn deregister(clients: &[RegistrationClient], path: &InstancePath) -> Result<(), CliError> {
     let InstancePath { service, port, .. } = path;
-    print::text(&match client.deregister(path).await.map_err(failure)? {
+    let removed = successes(join_all(clients.iter().map(|it| it.deregister(path))).await)?;
+    print::text(&match removed.contains(&true) {
         true => format!("deregistered port {port} from {service}\n"),
         false => format!("port {port} was not registered for {service}\n"),
     })

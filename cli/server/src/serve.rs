@@ -23,7 +23,7 @@ pub(crate) mod config;
 pub(crate) mod open_files;
 
 pub(crate) use config::read;
-use config::{ComponentConfig, NodeConfig};
+use config::{ComponentConfig, HostNodeConfig, NodeConfig};
 
 #[derive(Debug, clap::Subcommand)]
 pub enum ServerCommand {
@@ -37,7 +37,7 @@ pub enum ServerCommand {
     Agent(JoiningArguments),
     /// Run a DNS proxy, which answers federated names and forwards the rest
     Dns(InstanceArguments),
-    /// Run agent, gateway and DNS proxy in one process, for a VM or a small cluster
+    /// Run agent, gateway and DNS proxy in one process, or the proxy of a fleet's host
     Node(NodeArguments),
 }
 
@@ -153,6 +153,15 @@ fn serve_node(arguments: &NodeArguments) -> anyhow::Result<()> {
         // `--check` must not create the file.
         None => bootstrap::ensure_config(token_file.as_deref().filter(|_| !start.check))?,
     };
+    if HostNodeConfig::is_in(&config) {
+        let adjust = |HostNodeConfig { host }: &mut HostNodeConfig| {
+            host.token_file = token_file.clone().or(host.token_file.take());
+            host.id.get_or_insert_with(rialto_client::machine::node_config::host_instance_id);
+        };
+        return serve(&Arguments { config, start: start.clone() }, adjust, |it, stop| {
+            rialto_host::run(it.host, stop)
+        });
+    }
     let adjust = |config: &mut NodeConfig| {
         let agent = &mut config.agent;
         agent.token_file = token_file.clone().or(agent.token_file.take());
@@ -220,10 +229,11 @@ fn load_and_run<C: ComponentConfig, F: Future<Output = anyhow::Result<()>>>(
     open_files::raise_limit();
     // This fails only if a provider is already installed, which is fine.
     let _ = crypto::provider().as_ref().clone().install_default();
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .build()
-        .context("cannot start the runtime")?;
+    let mut runtime = match C::IS_SINGLE_THREADED {
+        true => tokio::runtime::Builder::new_current_thread(),
+        false => tokio::runtime::Builder::new_multi_thread(),
+    };
+    let runtime = runtime.enable_all().build().context("cannot start the runtime")?;
     runtime.block_on(async {
         let stop = CancellationToken::new();
         stop_on_signals(stop.clone())?;

@@ -1,15 +1,16 @@
-//! Keeps one agent per cluster: decides whether a new agent may join, whether an old one may
+//! Keeps one active agent per cluster: decides whether a new agent may join, whether an old one may
 //! reconnect, and when a running one joins again with a new token.
 
 use std::time::Duration;
 
 use rialto_types::error::{Code, Problem};
 use rialto_types::format::Format;
-use rialto_types::id::{ClusterName, SpiffeId};
-use rialto_types::resource::cluster::{ComponentContact, ContactState, trust_domain};
+use rialto_types::id::{ClusterName, InstanceId, SpiffeId};
+use rialto_types::resource::cluster::{ComponentContact, ContactState, JoinRole, trust_domain};
 use rialto_types::token::JoinToken;
 
-use crate::state::ClusterView;
+use crate::state::hosts::{DELETED_TOKEN, gateway_machine_name};
+use crate::state::{ClusterView, State};
 
 /// Whether a new agent may join a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,10 +47,32 @@ pub fn check_not_replaced(
     let Some(current) = current.filter(|current| current.as_str() != joined_by) else {
         return Ok(());
     };
+    if current.as_str() == DELETED_TOKEN {
+        let text = format!("this machine was removed from the fleet `{}`", cluster.name);
+        return Err(Problem::new(Code::InUse, text)
+            .with_hint("run `rialto leave`, or give it a new token for a standby"));
+    }
     let text = format!("another agent has joined as `{}` since, by token {current}", cluster.name);
     let hint = "stop this agent; or stop the other one, and give this one a new join token";
     Err(Problem::new(Code::InUse, text).with_hint(hint))
 }
+
+/// Like [`check_not_replaced`], but also admits the agents of a fleet's gateway machines.
+pub fn check_admitted(
+    state: &State,
+    (cluster, agent): (&ClusterName, &InstanceId),
+    joined_by: &str,
+    format: Format,
+) -> Result<(), Problem> {
+    let machine = state.host(cluster, &gateway_machine_name(cluster, agent));
+    if machine.is_some_and(|it| it.token.as_ref().map_or("", |it| it.as_str()) == joined_by) {
+        return Ok(());
+    }
+    state.cluster(cluster).map_or(Ok(()), |it| check_not_replaced(&it, joined_by, format))
+}
+
+/// The `field` of the refusal that makes an agent stand by.
+pub const STANDBY: &str = "standby";
 
 /// Refuses an agent of an earlier release whose epoch is behind. It never raises its epoch, so its
 /// reports would all be rejected and its session would block a working agent. Epoch 0 is unknown.
@@ -104,7 +127,11 @@ pub fn rejoin_action(agent: &DisconnectedAgent<'_>, token: &JoinToken) -> TokenA
         return TokenAction::Ignore;
     }
     let is_own_cluster = token.cluster.as_ref().map(trust_domain) == Some(agent.id.trust_domain());
-    if is_own_cluster { TokenAction::Redeem } else { TokenAction::Reject }
+    if is_own_cluster && token.role != JoinRole::Host {
+        TokenAction::Redeem
+    } else {
+        TokenAction::Reject
+    }
 }
 
 #[cfg(test)]

@@ -214,3 +214,6 @@ pub(crate) const DISMISSAL_TIME_MAX: Duration = Duration::from_secs(30 * 24 * 36
 /// How long `check` reports a duplicate agent after it was rejected; a running duplicate retries
 /// sooner.
 pub(crate) const DUPLICATE_AGENT_TTL: Duration = Duration::from_secs(15);
+
+/// Machines of all fleets. Control plane nodes exchange their states in one message.
+pub(crate) const HOSTS_MAX: usize = 20_000;

@@ -24,6 +24,7 @@ use crate::saturate::millis;
 use crate::state::trust::Member;
 
 mod direct_access;
+pub mod fleets;
 pub mod merge;
 mod report;
 mod tracker;

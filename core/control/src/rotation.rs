@@ -8,8 +8,10 @@ use std::time::Duration;
 use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, Revision, Role, Timestamp};
 use rialto_types::resource::cluster::{ContactState, SubscriberStatus};
+use rialto_types::resource::host::HostState;
 
 use crate::limits;
+use crate::liveness::fleets::host_status;
 use crate::liveness::{LivenessReport, MemberReport};
 use crate::state::{ClusterView, State};
 
@@ -44,9 +46,22 @@ impl RotationProgress<'_> {
         for cluster in self.state.clusters() {
             let renews = rotated.is_none_or(|rotated| rotated == cluster.name && self.can_sign);
             let expected = renews.then(|| (self.expected_ca_digest)(Some(cluster.name)));
+            waiting.extend(expected.iter().flat_map(|it| self.waiting_for_hosts(cluster.name, it)));
             waiting.extend(self.waiting_for_cluster(&cluster, expected.as_deref(), since));
         }
         waiting
+    }
+
+    /// A host that misses a rotation needs a new token.
+    fn waiting_for_hosts(&self, cluster: &ClusterName, expected: &str) -> Vec<String> {
+        let reports = &self.liveness.fleets;
+        let away = self.state.hosts(cluster).filter(|(name, _)| {
+            host_status(reports, cluster, name.as_str()).state != HostState::Connected
+        });
+        let away = away.map(|(name, _)| format!("host {name} {UNREACHABLE}; start or delete it"));
+        let own = reports.iter().filter(|report| report.cluster == *cluster);
+        let is_behind = own.flat_map(|it| &it.sightings.trust).any(|trust| trust != expected);
+        away.chain(is_behind.then(|| format!("a machine of {cluster} {NOT_RENEWED}"))).collect()
     }
 
     fn is_skewed(&self, clock: Timestamp) -> bool {

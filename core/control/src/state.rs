@@ -40,6 +40,7 @@ pub mod access;
 pub mod catalog;
 pub mod codec;
 pub mod command;
+pub mod hosts;
 pub mod rotation;
 pub mod traffic;
 pub mod trust;
@@ -298,6 +299,8 @@ impl State {
             Action::CreateToken { name, spec } => self.create_token(name, spec, at),
             Action::RedeemToken(redeem) => self.redeem_token(redeem, at),
             Action::ApplyReport(report) => self.apply_report(*report, at),
+            Action::PutHost { name, spec } => self.put_host(&name, *spec, at),
+            Action::ForgetHosts { cluster, names } => Ok(self.forget_hosts(&cluster, &names)),
             Action::PutMember(member) => self.put_member(member),
             Action::ReplaceToken { admin_token_hash } => {
                 Ok(self.replace_admin_token(admin_token_hash))

@@ -106,3 +106,11 @@ pub fn add_health(document: &mut Document, liveness: &LivenessReport) {
     liveness.add_health(&service, &mut status);
     document.status = serde_json::to_value(status).ok();
 }
+
+/// Adds the status to the document of a Host.
+pub fn add_host_status(document: &mut Document, liveness: &LivenessReport) {
+    let Some(Ok(cluster)) = document.spec["cluster"].as_str().map(str::parse) else { return };
+    let status =
+        liveness::fleets::host_status(&liveness.fleets, &cluster, document.metadata.name.as_str());
+    document.status = serde_json::to_value(status).ok();
+}

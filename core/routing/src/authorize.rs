@@ -39,6 +39,7 @@ use crate::normalize::{self, MethodOverride};
 pub mod certificate;
 mod decision;
 mod guardrail;
+pub mod machine;
 mod paths;
 pub mod pending;
 pub mod requirements;

@@ -62,6 +62,7 @@ fn changes_are_visible_immediately() {
     let name = "books/names".parse().expect("a service name");
     names.set_table(Arc::new(rialto_types::local::LocalTable {
         tls: Default::default(),
+        fleet: Default::default(),
         cluster,
         epoch: 1,
         revision: 1,

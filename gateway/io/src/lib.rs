@@ -4,6 +4,7 @@ pub mod arena;
 pub mod clock;
 pub mod datagrams;
 pub mod limits;
+pub mod listen;
 pub mod memory;
 pub mod notify;
 pub mod prefetch;

@@ -52,3 +52,5 @@ pub(crate) const EDGE_TLS_SLICES_MAX: usize = 32;
 
 /// Bytes of a relay's read that also asks how much is left. Its buffer must be zeroed first.
 pub(crate) const FIRST_READ_BYTES_MAX: usize = 4096;
+/// Connections that wait to be accepted on one listener.
+pub const LISTEN_BACKLOG: i32 = 4_096;

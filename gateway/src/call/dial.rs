@@ -1,6 +1,7 @@
 //! Opens a connection to a local endpoint, for TCP and HTTP. Under a BackendTLSPolicy,
 //! there is either TLS or no connection.
 
+use std::hash::Hash;
 use std::io;
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -10,6 +11,10 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use rialto_gateway_io::socket::configure;
 use rialto_gateway_io::socket::tls::SocketTls;
+use rialto_gateway_relay::machine::{self, EndpointHeader, MachineHeader};
+use rialto_gateway_relay::reset::TrackedConnection;
+use rialto_types::id::{InstanceId, ServiceName};
+use rialto_types::local::EndpointProxy;
 
 use rialto_types::backend_tls::{EndpointTls, TlsTable};
 use rialto_types::resource::service::AppProtocol;
@@ -18,8 +23,7 @@ use tokio::time::timeout;
 
 use super::EndpointAttempt;
 use crate::limits;
-use crate::metrics::Metrics;
-use crate::shared::WorkerState;
+use crate::shared::{MachineLinks, WorkerState};
 
 #[derive(Debug)]
 pub(crate) struct EndpointSocket {
@@ -29,12 +33,13 @@ pub(crate) struct EndpointSocket {
     pub(crate) watch: Option<Box<FailureWatch>>,
 }
 
-/// The TLS that one attempt needs.
+/// The TLS that one attempt needs: a policy's, or that to the proxy of the endpoint's machine.
 #[derive(Debug, Clone)]
 pub(crate) struct TlsDialer {
-    pub(crate) policy: Arc<EndpointTls>,
-    pub(crate) table: Arc<TlsTable>,
-    metrics: Arc<Metrics>,
+    policy: Option<Arc<EndpointTls>>,
+    proxy: Option<(ServiceName, EndpointProxy)>,
+    table: Arc<TlsTable>,
+    machines: Rc<MachineLinks>,
 }
 
 #[derive(Debug)]
@@ -42,6 +47,7 @@ pub(crate) struct FailureWatch {
     dialer: TlsDialer,
     address: SocketAddr,
     tls: Rc<SocketTls>,
+    _host: Option<TrackedConnection<InstanceId>>,
 }
 
 impl TlsDialer {
@@ -51,31 +57,51 @@ impl TlsDialer {
         attempt: &EndpointAttempt<'_>,
         is_http: bool,
     ) -> Option<Box<Self>> {
-        let table = &attempt.tables.local.tls;
-        let policy =
-            table.find(attempt.flow.as_call().operation.backend, attempt.port, is_http)?.clone();
+        let (local, backend) = (&attempt.tables.local, attempt.flow.as_call().operation.backend);
+        let policy = local.tls.find(backend, attempt.port, is_http);
+        let proxy = local.fleet.proxy_of(backend, attempt.address);
+        (policy.is_some() || proxy.is_some()).then(|| {
+            Box::new(Self {
+                policy: policy.cloned(),
+                proxy: proxy.map(|it| (backend.clone(), it.clone())),
+                table: local.tls.clone(),
+                machines: shared.machines.clone(),
+            })
+        })
+    }
 
-        Some(Box::new(Self { policy, table: table.clone(), metrics: shared.metrics.clone() }))
+    /// Connections are shared only under the same key.
+    pub(crate) fn pool_key(&self) -> impl Hash {
+        (self.policy.as_ref().map(|it| it.id), &self.table.client_certificate, &self.proxy)
     }
 
     async fn handshake(&self, stream: &TcpStream, protocol: AppProtocol) -> io::Result<SocketTls> {
-        let offer = match protocol {
-            AppProtocol::Http => "http/1.1",
-            AppProtocol::Http2 => "h2",
-            AppProtocol::Tcp | AppProtocol::Udp | AppProtocol::Auto | AppProtocol::Detect => "",
-        };
-        let prepared = self
-            .metrics
-            .endpoint_tls
-            .prepare(&self.policy, &self.table.client_certificate, offer)
-            .await?;
-        let handshake = SocketTls::connect(prepared, stream, &self.metrics.memory);
-        let late = || Err(io::Error::other("it does not finish the handshake"));
-        timeout(limits::ENDPOINT_HANDSHAKE_TIME_MAX, handshake).await.unwrap_or_else(|_| late())
+        let own = &self.machines.tls;
+        if let Some((service, proxy)) = &self.proxy {
+            let tls = own.connect(stream, Some(proxy)).await?;
+            let header = EndpointHeader {
+                service: service.clone(),
+                target: proxy.target,
+                tls: self.policy.clone(),
+                protocol,
+            };
+            return machine::request(stream, &tls, &MachineHeader::Endpoint(header))
+                .await
+                .map(|()| tls);
+        }
+        let policy = self.policy.as_ref().expect("a dialer has a proxy or a policy");
+        let prepared = own.endpoints.prepare(
+            policy,
+            &self.table.client_certificate,
+            machine::alpn_offer(protocol),
+        );
+        SocketTls::connect(prepared.await?, stream, &own.budget).await
     }
 
     fn report(&self, address: SocketAddr, error: &io::Error) {
-        self.metrics.endpoint_tls.record_failure(&self.policy, address, error);
+        if let Some(policy) = &self.policy {
+            self.machines.tls.endpoints.record_failure(policy, address, error);
+        }
     }
 }
 
@@ -90,13 +116,21 @@ impl EndpointSocket {
             let text = "the endpoint did not accept a connection within `http.connectTimeMax`";
             io::Error::new(io::ErrorKind::TimedOut, text)
         };
-        let stream =
-            timeout(connect_time_max, TcpStream::connect(address)).await.map_err(late)??;
+        let proxy = dialer.and_then(|it| Some(&it.proxy.as_ref()?.1));
+        let connecting = TcpStream::connect(proxy.map_or(address, |it| it.address));
+        let stream = timeout(connect_time_max, connecting).await.map_err(late)??;
         configure(&stream);
         let Some(dialer) = dialer else { return Ok(Self { stream, tls: None, watch: None }) };
-        let tls = Box::pin(dialer.handshake(&stream, protocol)).await;
+        let tls = Box::pin(timeout(
+            limits::ENDPOINT_HANDSHAKE_TIME_MAX,
+            dialer.handshake(&stream, protocol),
+        ))
+        .await;
+        let tls = tls.unwrap_or_else(|_| Err(io::Error::other("it does not finish the handshake")));
         let tls = Rc::new(tls.inspect_err(|error| dialer.report(address, error))?);
-        let watch = FailureWatch { dialer: dialer.clone(), address, tls: Rc::clone(&tls) };
+        let host = proxy.and_then(|it| it.host.clone());
+        let _host = host.map(|it| dialer.machines.hosts.track(it, &stream)).transpose()?;
+        let watch = FailureWatch { _host, dialer: dialer.clone(), address, tls: Rc::clone(&tls) };
         Ok(Self { stream, tls: Some(tls), watch: Some(Box::new(watch)) })
     }
 

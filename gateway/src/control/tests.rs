@@ -339,6 +339,7 @@ fn table(cluster: ClusterName, origin: SocketAddr) -> LocalTable {
     };
     LocalTable {
         tls: Default::default(),
+        fleet: Default::default(),
         cluster,
         epoch: 1,
         revision: 1,

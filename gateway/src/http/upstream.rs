@@ -96,7 +96,7 @@ impl UpstreamPool {
         connect_time_max: Duration,
     ) -> io::Result<UpstreamConnection> {
         if let Some(tls) = &tls {
-            key.caller ^= self.hasher.hash_one((tls.policy.id, &tls.table.client_certificate));
+            key.caller ^= self.hasher.hash_one(tls.pool_key());
         }
         let idle_max = if replay::is_replayable(request) {
             self.idle_max

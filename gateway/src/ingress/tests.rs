@@ -26,6 +26,7 @@ fn the_host_address_is_the_caller_address_that_is_local() {
     let own = IpAddr::V4(Ipv4Addr::LOCALHOST);
     let mut table = LocalTable {
         tls: Default::default(),
+        fleet: Default::default(),
         cluster: "east".parse().expect("a label"),
         epoch: 1,
         revision: 1,

@@ -52,6 +52,7 @@ impl Tables {
     pub(crate) fn empty(cluster: ClusterName) -> Self {
         let local = LocalTable {
             tls: Default::default(),
+            fleet: Default::default(),
             cluster,
             epoch: 0,
             revision: 0,

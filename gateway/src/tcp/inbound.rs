@@ -1,10 +1,10 @@
 //! Serves a TCP connection at the destination gateway.
 
 use rialto_gateway_io::socket::reset_on_drop;
+use rialto_gateway_relay::copy::{self, RelayBytes, RelayMeter, TcpRelayError};
 use rialto_gateway_tunnel::header::OpenResponse;
 use rialto_gateway_tunnel::{RecvStream, ResetCode, SendStream, StreamError};
 
-use super::copy::{self, RelayBytes, RelayMeter, TcpRelayError};
 use super::{RelayResult, connect};
 use crate::call::dial::EndpointSocket;
 use crate::call::inbound::Inbound;
@@ -71,11 +71,12 @@ impl CallProtocol for InboundTcp<'_> {
         if let Err(error) = send.write_chunk(OpenResponse::Accepted.encode()).await {
             return Ok(Err(TcpRelayError::Tunnel(error)));
         }
+        let throttle = Throttle { shared, call: attempt.flow.as_call() };
         let meter = RelayMeter {
             bytes,
             traffic: None,
             idle_max: attempt.permit.idle_timeout(),
-            throttle: Some(Throttle { shared, call: attempt.flow.as_call() }),
+            throttle: Some(&throttle),
         };
         let endpoint =
             (&mut endpoint.stream, endpoint.tls.as_deref(), TcpRelayError::Endpoint as _);

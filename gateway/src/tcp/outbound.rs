@@ -2,6 +2,7 @@
 
 use rialto_gateway_io::socket::reset_on_drop;
 use rialto_gateway_io::socket::tls::SocketTls;
+use rialto_gateway_relay::copy::{self, Direction, RelayBytes, RelayMeter, TcpRelayError};
 use rialto_gateway_tunnel::TunnelConnection;
 use rialto_gateway_tunnel::header::StreamMode;
 use rialto_gateway_tunnel::pool::OpenedStream;
@@ -10,7 +11,6 @@ use rialto_transport::early_data::EarlyDataPolicy;
 use rialto_types::error::Code;
 use tokio::net::TcpStream;
 
-use super::copy::{self, Direction, RelayBytes, RelayMeter, TcpRelayError};
 use super::detection::{Detection, ServerStream};
 use super::server_name::TlsPreread;
 use super::{RelayResult, connect, early_data};
@@ -137,11 +137,12 @@ impl CallProtocol for OutboundTcp<'_> {
             return Ok(None);
         }
         let counter = attempt.flow.traffic_counter(&shared.telemetry.traffic);
+        let throttle = Throttle { shared, call: attempt.flow.as_call() };
         let meter = RelayMeter {
             idle_max: attempt.permit.idle_timeout(),
-            throttle: Some(Throttle { shared, call: attempt.flow.as_call() }),
+            throttle: Some(&throttle),
             bytes: self.bytes,
-            traffic: Some(&counter),
+            traffic: Some(&*counter),
         };
         let endpoint = self.endpoint.insert(endpoint);
         if let Err(error) = self.hello.replay_ssl_request(endpoint).await {
@@ -185,6 +186,7 @@ impl PeerProtocol for OutboundTcp<'_> {
         }
         let counter = attempt.flow.traffic_counter(&self.shared.telemetry.traffic);
         let traffic = Some(&*counter);
+        let traffic = traffic.map(|it| it as _);
         let meter = RelayMeter { bytes: self.bytes, traffic, idle_max: None, throttle: None };
         meter.count(Direction::Read, early_bytes);
         if let Err(error) = early_data::consume(&mut self.stream, early_bytes).await {

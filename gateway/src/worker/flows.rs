@@ -64,6 +64,9 @@ impl Worker {
             return frontend.accept_connection(&self.http, client, guard);
         }
         let worker = Rc::clone(self);
+        if client.is_from_machine() {
+            return shared.flows.spawn(worker.serve_machine(client, guard));
+        }
         if let Some(tls) = self.caller_tls.clone().filter(|_| client.port == BY_SERVER_NAME) {
             return shared.flows.spawn(async move {
                 tls.serve(&worker.shared, client, async |it| worker.serve_workload(it).await).await;
@@ -79,7 +82,7 @@ impl Worker {
         }
     }
 
-    async fn serve_workload(&self, mut client: Downstream) {
+    pub(super) async fn serve_workload(&self, mut client: Downstream) {
         let Self { shared, http, detector, .. } = self;
         // A pooled client looks up no name before its next request, however late that comes.
         let _call = shared.begin_call(&client.service);

@@ -70,6 +70,7 @@ impl Worker {
             self.shared.metrics.traffic.set_caller_labels(&local.cluster, snapshot);
         }
         if !std::sync::Arc::ptr_eq(&before.local, local) {
+            self.reset_revoked_hosts();
             let tables = (&*before.local, &**local);
             let now = std::time::Instant::now();
             self.shared.health.state.borrow_mut().handle_table(snapshot, tables, now);
@@ -168,6 +169,8 @@ impl Worker {
         self.shared.telemetry.flush();
         if reset_if_due(&mut timers.summary, limits::SUMMARY_INTERVAL) {
             self.publish_summary();
+            // A host may have been revoked while it was being dialled.
+            self.reset_revoked_hosts();
             self.export_stats(&connections);
             self.close_idle_tunnels(now);
             if self.has_stale_findings.get() {

@@ -238,6 +238,3 @@ pub const UDP_QUEUE_MAX: usize = 256;
 pub(crate) const TUNNEL_DATAGRAMS_BYTES_MAX: usize = 256 * 1024;
 
 // flows
-
-/// Connections that wait to be accepted on one listener.
-pub const LISTEN_BACKLOG: i32 = 4_096;

@@ -147,6 +147,7 @@ impl ClusterFixture {
         let services = self.services.iter().map(|home| (home.name(), [home.endpoint()].into()));
         let table = LocalTable {
             tls: Default::default(),
+            fleet: Default::default(),
             cluster: east(),
             epoch: 1,
             revision: 1,

@@ -46,9 +46,9 @@ planChange                                 -  -  -  x  -   x       -        -  x
 listCluster getCluster                     -  -  x  x  x   x       x        x  x  x  x
 viewClusters viewCluster                   -  -  x  x  x   x       x        x  x  x  x
 putCluster deleteCluster drainCluster      -  -  -  -  -   -       x        -  x  -  x
-listJoinToken                              -  -  -  -  x   x       x        -  x  x  x
-getJoinToken                               -  -  -  -  .   .       x        -  x  x  x
-createJoinToken                            -  -  -  -  -   -       x        -  x  -  x
+listJoinToken listHost                     -  -  -  -  x   x       x        -  x  x  x
+getJoinToken getHost                       -  -  -  -  .   .       x        -  x  x  x
+createJoinToken deleteJoinToken deleteHost -  -  -  -  -   -       x        -  x  -  x
 
 listTenant listWorkspace listRole getRole  -  -  x  x  x   x       x        x  x  x  x
 getTenant getWorkspace                     -  -  x  x  x   x       .        x  x  x  x

@@ -20,7 +20,8 @@ const CORE: &[&str] = &["core/transport", "core/routing", "core/control", "core/
 /// What gateways and DNS proxies are built on: neither the replicated state nor the REST API.
 const DATA_PLANE: &[&str] = &["core/transport", "core/routing", "api/wire"];
 const SERVERS: &[&str] = &["bridge", "agent", "agent/discovery", "dns", "gateway", "demo"];
-const GATEWAY_PARTS: &[&str] = &["gateway/io", "gateway/http", "gateway/http3", "gateway/tunnel"];
+const GATEWAY_PARTS: &[&str] =
+    &["gateway/io", "gateway/http", "gateway/http3", "gateway/tunnel", "gateway/relay"];
 const APIS: &[&str] = &["api/wire", "api/rest"];
 
 /// Each package's directory, the packages other than `api/types` that it may reach through normal
@@ -42,6 +43,16 @@ const PACKAGES: &[(&str, &[Names], Names)] = &[
         &["hyper"],
     ),
     ("gateway/tunnel", &[DATA_PLANE, &["gateway/io"]], &["raft", "kube", "hickory"]),
+    (
+        "gateway/relay",
+        &[DATA_PLANE, &["gateway/io", "gateway/tunnel"]],
+        &["raft", "kube", "hickory"],
+    ),
+    (
+        "gateway/host",
+        &[DATA_PLANE, &["gateway/io", "gateway/tunnel", "gateway/relay", "dns"]],
+        &["raft", "kube"],
+    ),
     ("gateway", &[DATA_PLANE, GATEWAY_PARTS], &["raft", "kube", "hickory"]),
     ("dns", &[DATA_PLANE], &["raft", "quinn", "kube"]),
     ("agent/discovery", &[&["api/wire"]], &["raft", "quinn", "kube"]),
@@ -53,8 +64,12 @@ const PACKAGES: &[(&str, &[Names], Names)] = &[
     ("bridge", &[CORE, APIS], &["kube", "quinn", "hickory"]),
     ("demo", &[CORE, APIS, SERVERS], &[]),
     ("cli/client", &[CORE, APIS], &["raft", "quinn", "hickory"]),
-    ("cli/server", &[CORE, APIS, SERVERS, GATEWAY_PARTS, &["cli/client"]], &[]),
-    ("cli", &[CORE, APIS, SERVERS, GATEWAY_PARTS, &["cli/client", "cli/server"]], &[]),
+    ("cli/server", &[CORE, APIS, SERVERS, GATEWAY_PARTS, &["gateway/host", "cli/client"]], &[]),
+    (
+        "cli",
+        &[CORE, APIS, SERVERS, GATEWAY_PARTS, &["gateway/host", "cli/client", "cli/server"]],
+        &[],
+    ),
 ];
 
 /// Product lines in one package. A larger one takes too long to recompile after a change.

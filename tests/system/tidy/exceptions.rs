@@ -31,6 +31,8 @@ pub(super) const BOUNDS: &[(&str, &str)] = &[
 /// Files that may use gRPC types: the client and server of a service, and the loop that opens a
 /// stream.
 pub(super) const GRPC: &[&str] = &[
+    "agent/src/machines/server",
+    "gateway/host/src/admin",
     "api/wire/src/",
     "bridge/src/raft/transport",
     "bridge/src/service",
@@ -44,6 +46,7 @@ pub(super) const GRPC: &[&str] = &[
 
 /// Files that read or write YAML, the user-facing format.
 pub(super) const YAML: &[&str] = &[
+    "gateway/host/src/workloads",
     "agent/src/edge/files/document",
     "agent/discovery/src/provider/static_file",
     "agent/src/config",

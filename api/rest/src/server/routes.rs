@@ -159,7 +159,7 @@ fn kind_routes(routes: &mut ApiRoutes, kind: Kind) {
             .response::<WriteResponse>(201);
         routes.add(objects::put.layer(Extension(kind)), extent.needs(Write, kind), put);
     }
-    if kind.is_writable() || kind == Kind::ApiToken {
+    if kind.is_writable() || matches!(kind, Kind::ApiToken | Kind::JoinToken | Kind::Host) {
         let delete = object_write_op(kind, Method::DELETE, &one, &format!("delete{kind}"))
             .summary(format!("Deletes a {kind}; supports `If-Match`."))
             .response::<WriteResponse>(200);

@@ -37,6 +37,7 @@ fn table(revision: u64) -> impl Strategy<Value = LocalTable> {
     let services = btree_map(service(), endpoints, 0..6);
     (services, vec(caller(), 0..8)).prop_map(move |(services, callers)| LocalTable {
         tls: Default::default(),
+        fleet: Default::default(),
         cluster: "east".parse().expect("a label"),
         epoch: 1,
         revision,
@@ -96,6 +97,7 @@ fn an_older_gateway_treats_callers_it_cannot_parse_as_anonymous() {
     let callers = BTreeMap::from([(known, caller("web")), (dotted, caller("web.v2"))]);
     let table = Arc::new(LocalTable {
         tls: Default::default(),
+        fleet: Default::default(),
         cluster: "east".parse().expect("a label"),
         epoch: 1,
         revision: 1,

@@ -15,6 +15,7 @@ use serde_json::value::RawValue;
 use super::{Error, parse};
 use crate::format::Format;
 use crate::resource::cluster::{ClusterSpec, JoinTokenSpec};
+use crate::resource::host::HostSpec;
 use crate::resource::naming::{ExternalServiceSpec, ServiceAliasSpec};
 use crate::resource::policy::{
     AccessPolicySpec, FailoverPolicySpec, GuardrailSpec, TrafficPolicySpec, WorkspaceSpec,
@@ -210,6 +211,8 @@ kinds! {
         global, writable, Naming, EIGHTH;
     ExternalService(ExternalServiceSpec): "ExternalService", "externalservices", RIALTO,
         global, writable, Naming, EIGHTH;
+    Host(HostSpec): "Host", "hosts", RIALTO,
+        global, read_only, Host, NINTH;
 }
 
 const RIALTO: &[&str] = &["rialto.dev/v1alpha1"];
@@ -233,6 +236,8 @@ pub enum Category {
     Policy,
     /// Gives host names to the service in its `spec.service`.
     Naming,
+    /// The status is a `HostStatus`.
+    Host,
     /// Has no status.
     Plain,
 }

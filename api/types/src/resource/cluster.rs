@@ -13,6 +13,7 @@ use crate::finding::AgentDiagnostics;
 use crate::format::Format;
 use crate::id::{ClusterName, GatewayName, InstanceId, Revision, Role, Timestamp, TrustDomain};
 use crate::limits;
+use crate::resource::host::HostGrant;
 use crate::resource::spec::{Reference, References, ResourceSpec};
 use crate::resource::validate::{FieldError, invalid};
 
@@ -242,12 +243,22 @@ pub enum JoinRole {
     Agent,
     /// A control plane node.
     Member,
+    /// A further gateway machine of a fleet, whose agent stands by.
+    Standby,
+    /// Host proxies of a fleet. Such a token can be used until it expires.
+    Host,
 }
 
 impl JoinRole {
+    /// Whether it adds a machine to an existing fleet.
+    pub fn grows_fleet(self) -> bool {
+        matches!(self, Self::Standby | Self::Host)
+    }
+
     pub fn role(self) -> Role {
         match self {
-            Self::Agent => Role::Agent,
+            Self::Agent | Self::Standby => Role::Agent,
+            Self::Host => Role::Host,
             Self::Member => Role::Member,
         }
     }
@@ -255,15 +266,15 @@ impl JoinRole {
 
 impl fmt::Display for JoinRole {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.role().fmt(f)
+        if *self == Self::Standby { f.write_str("standby agent") } else { self.role().fmt(f) }
     }
 }
 
-/// A single-use token with which an agent or a control plane node joins.
+/// A token with which a component joins. It works once, unless it is for hosts.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct JoinTokenSpec {
-    /// What joins: an agent of `cluster`, or a control plane node.
+    /// What joins: a component of `cluster`, or a control plane node.
     pub role: JoinRole,
     /// Required unless `role` is `member`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -274,6 +285,11 @@ pub struct JoinTokenSpec {
     /// When the token was redeemed. A used token is rejected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub used_at: Option<Timestamp>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hosts: Option<HostGrant>,
+    /// The deleted hosts, which must not join again by themselves.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub revoked: Vec<InstanceId>,
 }
 
 impl ResourceSpec for JoinTokenSpec {
@@ -282,7 +298,7 @@ impl ResourceSpec for JoinTokenSpec {
     }
 
     fn format(&self) -> Format {
-        Format::FIRST
+        if self.role.grows_fleet() { Format::NINTH } else { Format::FIRST }
     }
 
     fn references(&self, found: &mut References<'_>) {
@@ -307,6 +323,9 @@ pub struct JoinTokenRequest {
     /// Where the agent will run. Determines the `command` in the response.
     #[serde(default)]
     pub platform: Platform,
+    /// Only with the role `host`. Without it, hosts have no identities and no services.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hosts: Option<HostGrant>,
 }
 
 /// Where a component runs.

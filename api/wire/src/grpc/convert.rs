@@ -201,3 +201,17 @@ pub fn status_to_problem(status: &tonic::Status) -> Problem {
         Problem::new(code, format!("{:?}: {}", status.code(), status.message()))
     })
 }
+
+impl super::Json {
+    pub fn of(document: &impl serde::Serialize) -> Self {
+        Self { json: serde_json::to_vec(document).expect("text keys only").into() }
+    }
+
+    /// `None` for a heartbeat.
+    pub fn parse<T: serde::de::DeserializeOwned>(&self) -> Result<Option<T>, tonic::Status> {
+        let parsed = (!self.json.is_empty()).then(|| serde_json::from_slice(&self.json));
+        parsed
+            .transpose()
+            .map_err(|error| problem_to_status(&Problem::new(Code::Unparsable, error.to_string())))
+    }
+}

@@ -672,6 +672,7 @@ fn now_s() -> u64 {
 
 fn join_token() -> JoinToken {
     JoinToken {
+        fleet: None,
         name: "east-1".parse().expect("a name"),
         secret: "5e".repeat(32),
         role: JoinRole::Agent,

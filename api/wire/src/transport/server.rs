@@ -27,7 +27,7 @@ use tonic::service::Routes;
 use tower::ServiceExt;
 use tracing::{debug, warn};
 
-use super::{ALPN, PeerIdentity, PeerUser};
+use super::{ALPN, PeerAddress, PeerIdentity, PeerUser};
 use crate::identity::{self, ClientAuth, ExpectedPeer, Identity, peer};
 
 /// Serves `routes` to `clients` until `shutdown`, then gives calls in flight
@@ -74,7 +74,14 @@ pub fn serve_local(
                 match stream.peer_cred() {
                     Ok(cred) => {
                         let user = PeerUser { uid: cred.uid() };
-                        serve_http(stream, user, routes, std::future::pending(), shutdown).await;
+                        serve_http(
+                            stream,
+                            (user, PeerAddress(None)),
+                            routes,
+                            std::future::pending(),
+                            shutdown,
+                        )
+                        .await;
                     }
                     Err(error) => debug!(%error, "peer of a local connection is not known"),
                 }
@@ -198,7 +205,8 @@ impl TlsServer {
             Ok(Err(error)) => return self.count_failed_handshake(&error),
             Err(_) => return self.identity.count_refusal("handshake_timeout"),
         };
-        let (_, session) = stream.get_ref();
+        let (socket, session) = stream.get_ref();
+        let address = PeerAddress(socket.peer_addr().ok().map(|it| it.ip().to_canonical()));
         if session.alpn_protocol() != Some(ALPN) {
             return self.identity.count_refusal("protocol");
         }
@@ -213,7 +221,7 @@ impl TlsServer {
             return self.identity.count_refusal("too_many_anonymous");
         };
         let distrusted = wait_for_trust_loss(self.identity, chain, self.expected);
-        serve_http(stream, peer, self.routes, distrusted, self.shutdown).await;
+        serve_http(stream, (peer, address), self.routes, distrusted, self.shutdown).await;
     }
 
     /// Counts the handshake failures that the verifiers did not count.
@@ -262,7 +270,7 @@ fn time_until_expiry(not_after: Timestamp, now: Timestamp) -> Duration {
 
 async fn serve_http<S, P, D>(
     stream: S,
-    peer: P,
+    (peer, address): (P, PeerAddress),
     routes: Routes,
     distrusted: D,
     shutdown: CancellationToken,
@@ -273,6 +281,7 @@ async fn serve_http<S, P, D>(
 {
     let service = routes.map_request(move |mut request: http::Request<Incoming>| {
         request.extensions_mut().insert(peer.clone());
+        request.extensions_mut().insert(address);
         request
     });
     let mut builder = hyper::server::conn::http2::Builder::new(TokioExecutor::new());

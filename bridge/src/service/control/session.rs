@@ -80,9 +80,8 @@ impl AgentSession {
         };
         self.agent_format = hello.format.into();
         self.joined_by.clone_from(&hello.joined_by);
-        if let Some(cluster) = self.node.store.read().cluster(&self.cluster) {
-            join::check_not_replaced(&cluster, &hello.joined_by, self.agent_format)?;
-        }
+        let agent = (&self.cluster, &self.id);
+        join::check_admitted(&self.node.store.read(), agent, &hello.joined_by, self.agent_format)?;
         // A copy of a data directory has the same certificate, and another epoch.
         let Some(stored) = self.stored_position().filter(|stored| stored.epoch != hello.epoch)
         else {
@@ -93,6 +92,12 @@ impl AgentSession {
             found = await_agent_vacancy(&self.node, &self.cluster, false) => found,
             () = self.replies.closed() => Vacancy::Undecided,
         };
+        if vacancy != Vacancy::Vacant
+            && self.node.store.read().gateway_machines(&self.cluster).count() > 1
+        {
+            let problem = Problem::new(Code::InUse, "the agent of another machine is active");
+            return Err(problem.with_field(join::STANDBY));
+        }
         if vacancy == Vacancy::Occupied {
             self.node.liveness.lock().duplicate_agent_refused(&self.cluster, Instant::now());
             return Err(join::duplicate_agent_error(&self.cluster));
@@ -107,7 +112,9 @@ impl AgentSession {
 
     async fn run(mut self, mut incoming: Streaming<AgentMessage>, queued: mpsc::Receiver<Bytes>) {
         if let Err(problem) = self.handshake(&mut incoming).await {
-            tracing::warn!(cluster = %self.cluster, %problem, "an agent was refused");
+            if problem.field.as_deref() != Some(join::STANDBY) {
+                tracing::warn!(cluster = %self.cluster, %problem, "an agent was refused");
+            }
             // The stream ends either way.
             let _ = self.replies.send(Err(problem_to_status(&problem))).await;
             return;
@@ -167,6 +174,14 @@ impl AgentSession {
         if self.stored_position().is_some_and(|stored| stored.epoch > epoch) {
             return Err(StreamEnded::Replaced);
         }
+        let agent = (&self.cluster, &self.id);
+        let admitted = join::check_admitted(
+            &self.node.store.read(),
+            agent,
+            &self.joined_by,
+            self.agent_format,
+        );
+        admitted.map_err(|_| StreamEnded::Replaced)?;
         // After an upgrade is finished, the agent may report data that could not be stored before.
         if self.sent_format < self.agent_format.min(self.node.store.format()) {
             self.send_position().await?;

@@ -207,6 +207,11 @@ fn render(key: &Key, described: &ObjectDetails, style: Style) -> Result<String, 
             text.push_str(&render_problems(object, style));
             text.push_str(&stated_by::render(object, style));
         }
+        Category::Host => text.push_str(&format!(
+            "\n{}\n{}",
+            style.heading("status"),
+            print::yaml(&object.status)?
+        )),
         Category::Plain => text.push_str(&grants.render(style)),
     }
     text.push_str(&render_history(changes, style));

@@ -164,6 +164,7 @@ pub(super) fn empty_message(kind: Kind, namespace: Option<&Namespace>) -> String
         Category::Route => {
             "`rialto shift NAMESPACE/SERVICE BACKEND=WEIGHT` or `rialto apply -f FILE` makes one"
         }
+        Category::Host => "`rialto join token --cluster NAME --hosts` lets machines join a fleet",
         Category::Plain if kind == Kind::JoinToken => {
             "`rialto join token --cluster NAME` issues one"
         }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use rialto_types::duration;
 use rialto_types::id::ClusterName;
 use rialto_types::resource::cluster::{JoinRole, JoinTokenIssued, JoinTokenRequest, Platform};
+use rialto_types::resource::host::{HostGrant, NamePattern};
 use rialto_wire::identity::token;
 
 use super::ApiOptions;
@@ -34,7 +35,7 @@ struct TokenOptions {
     reason: Option<String>,
 }
 
-/// Issue a single-use join token
+/// Issue a join token
 ///
 /// Only the token goes to stdout, so `rialto join token --cluster east > east.token` saves it.
 #[derive(Debug, clap::Args)]
@@ -45,6 +46,21 @@ pub struct JoinTokenArguments {
     /// Issue the token for a control plane node
     #[arg(long, conflicts_with = "cluster")]
     member: bool,
+    /// Issue it for a further gateway machine of the fleet
+    #[arg(long, requires = "cluster", conflicts_with_all = ["member", "hosts"])]
+    standby: bool,
+    /// Issue it for hosts of the fleet; any number can use it until it expires
+    #[arg(long, requires = "cluster", conflicts_with = "member")]
+    hosts: bool,
+    /// An identity under which the hosts may call, or NAMESPACE/*; may be repeated
+    #[arg(long = "identity", value_name = "NAMESPACE/ACCOUNT", requires = "hosts")]
+    identities: Vec<NamePattern>,
+    /// A service that the hosts may serve, or NAMESPACE/*; may be repeated
+    #[arg(long = "service", value_name = "NAMESPACE/NAME", requires = "hosts")]
+    services: Vec<NamePattern>,
+    /// Remove a host that has been away for this long [default: 168h]
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse, requires = "hosts")]
+    forget_after: Option<Duration>,
     #[command(flatten)]
     issue: TokenOptions,
     #[command(flatten)]
@@ -72,9 +88,19 @@ fn check_ttl(ttl: Duration) -> Result<Duration, CliError> {
 
 async fn issue_token(arguments: JoinTokenArguments) -> Result<Exit, CliError> {
     let ttl = check_ttl(arguments.issue.ttl.unwrap_or(limits::JOIN_TOKEN_TTL_DEFAULT))?;
-    let role = if arguments.member { JoinRole::Member } else { JoinRole::Agent };
+    let role = match arguments {
+        JoinTokenArguments { member: true, .. } => JoinRole::Member,
+        JoinTokenArguments { standby: true, .. } => JoinRole::Standby,
+        JoinTokenArguments { hosts: true, .. } => JoinRole::Host,
+        _ => JoinRole::Agent,
+    };
+    let hosts = arguments.hosts.then_some(HostGrant {
+        identities: arguments.identities,
+        services: arguments.services,
+        forget_after: arguments.forget_after.unwrap_or(limits::HOST_FORGET_AFTER_MAX),
+    });
     let cluster = arguments.cluster.clone();
-    let request = JoinTokenRequest { role, cluster, ttl, platform: Platform::Machine };
+    let request = JoinTokenRequest { role, cluster, ttl, platform: Platform::Machine, hosts };
     let (client, printer) = arguments.api.client_and_printer()?;
     let issued = client.create_token(&request, arguments.issue.reason.clone()).await?;
     print::note(&describe_token(&request, &issued, printer.stdout_is_terminal));
@@ -109,12 +135,14 @@ fn describe_token(
     is_terminal: bool,
 ) -> String {
     let who = match &request.cluster {
+        Some(cluster) if request.role == JoinRole::Host => format!("hosts of fleet {cluster}"),
         Some(cluster) => format!("the {} of cluster {cluster}", request.role),
         None => "a control plane node".to_string(),
     };
     let ttl = duration::format(request.ttl);
     let at = issued.expires_at;
-    let mut text = format!("Token for {who}: one use, expires in {ttl} ({at}), shown once.");
+    let uses = if request.role == JoinRole::Host { "reusable" } else { "one use" };
+    let mut text = format!("Token for {who}: {uses}, expires in {ttl} ({at}), shown once.");
     if is_terminal && !issued.command.is_empty() {
         text.push_str(&format!("\nOn the machine that joins, as root:\n\n  {}\n", issued.command));
     }

@@ -267,6 +267,7 @@ fn empty_table(cluster: ClusterName) -> LocalTable {
     let callers = Arc::default();
     LocalTable {
         tls: Default::default(),
+        fleet: Default::default(),
         cluster,
         epoch: 1,
         revision: 1,

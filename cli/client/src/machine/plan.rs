@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::node_config::{
-    EMPTY_REGISTRY, NodeAddresses, NodePaths, ROUTE_COMMANDS, TUNNEL_PORT, render,
+    EMPTY_REGISTRY, HOST_PORT, NodeAddresses, NodePaths, ROUTE_COMMANDS, TUNNEL_PORT, render,
 };
 
 pub(super) const PATHS: NodePaths = NodePaths {
@@ -13,6 +13,7 @@ pub(super) const PATHS: NodePaths = NodePaths {
     token: Some(TOKEN_FILE),
 };
 pub(super) const NODE_CONFIG: &str = "/etc/rialto/node.yaml";
+pub(super) const WORKLOADS_FILE: &str = "/etc/rialto/host.yaml";
 const TOKEN_FILE: &str = "/etc/rialto/join.token";
 /// The unit reads its environment from this file.
 pub(super) const ENVIRONMENT_FILE: &str = "/etc/rialto/node.env";
@@ -43,6 +44,9 @@ pub(super) struct MachineState {
     pub(super) resolv_conf: String,
     /// The registry file, if there is one.
     pub(super) registry: Option<String>,
+    pub(super) has_workloads: bool,
+    /// A host proxy has left its data directory.
+    pub(super) is_host: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -76,30 +80,45 @@ pub(super) fn join(
         add(PlanStep::Run(user.into()), "the user that the components run as");
     }
     let token = PlanStep::Write { path: TOKEN_FILE, text: token.to_owned(), is_secret: true };
-    add(token, "valid once");
+    let workloads = addresses.membership.workloads.clone();
+    add(token, if workloads.is_some() { "valid until it expires" } else { "valid once" });
     if let Some(proxy) = proxy {
         let escaped = proxy.replace('\\', "\\\\").replace('"', "\\\"");
         let text = format!("RIALTO_PROXY=\"{escaped}\"\n");
         add(PlanStep::Write { path: ENVIRONMENT_FILE, text, is_secret: true }, "the HTTP proxy");
     }
     let reason = match addresses.outbound_only {
+        _ if workloads.is_some() => format!("the fleet's gateways reach it at port {HOST_PORT}"),
         true => "its gateway needs no inbound port".into(),
         false => format!("other clusters reach it at {}, port {TUNNEL_PORT}", addresses.address),
     };
     add(write(NODE_CONFIG, render(addresses, &PATHS)), &reason);
-    if machine.registry.is_none() {
+    let components =
+        if workloads.is_some() { "the host proxy" } else { "agent, gateway and DNS proxy" };
+    if let Some(text) = workloads {
+        if !machine.has_workloads {
+            add(write(WORKLOADS_FILE, text), "this host's callers and services");
+        }
+    } else if machine.registry.is_none() {
         add(write(PATHS.registry, EMPTY_REGISTRY.into()), "this machine's services: none yet");
     }
-    if machine.has_systemd {
+    let is_image = addresses.membership.is_image;
+    if machine.has_systemd || is_image {
         if !machine.has_package {
             // The unit cannot access home directories, where the binary may be now.
             let copy = format!("install -D -m 0755 {} {PROGRAM}", machine.program);
             add(PlanStep::Run(copy), "where the unit finds it");
             let unit = UNIT_TEXT.replace("/usr/bin/rialto", PROGRAM);
-            add(write(UNIT, unit), "agent, gateway and DNS proxy, and the routes to virtual IPs");
-            add(PlanStep::Run("systemctl daemon-reload".into()), "");
+            add(write(UNIT, unit), &format!("{components}, and the routes to virtual IPs"));
+            if !is_image {
+                add(PlanStep::Run("systemctl daemon-reload".into()), "");
+            }
         }
-        add(PlanStep::Run("systemctl enable --now rialto-node".into()), "now and after each boot");
+        let (now, when) = if is_image { ("", "") } else { (" --now", "now and ") };
+        add(
+            PlanStep::Run(format!("systemctl enable{now} rialto-node")),
+            &format!("{when}after each boot"),
+        );
     } else {
         let folders = "install -d -o rialto -g rialto -m 0700 /var/lib/rialto /run/rialto";
         add(PlanStep::Run(folders.into()), "");
@@ -107,6 +126,14 @@ pub(super) fn join(
             add(PlanStep::Try(route.into()), "the route to other clusters' services");
         }
     }
+    plan.extend(resolver_steps(machine, addresses));
+    plan
+}
+
+fn resolver_steps(machine: &MachineState, addresses: &NodeAddresses) -> MachinePlan {
+    let mut plan = Vec::new();
+    let mut add = |step, reason: &str| plan.push((step, reason.to_owned()));
+    let write = |path, text: String| PlanStep::Write { path, text, is_secret: false };
     if machine.has_resolved && machine.has_global_dns {
         // The user must decide which resolver serves which names.
     } else if machine.has_resolved {
@@ -154,7 +181,7 @@ pub(super) fn leave(machine: &MachineState) -> MachinePlan {
     if machine.registry.as_deref() == Some(EMPTY_REGISTRY) {
         add(PlanStep::Remove(PATHS.registry), "");
     }
-    for part in ["agent", "gateway", "dns"] {
+    for part in ["agent", "gateway", "dns"].into_iter().chain(machine.is_host.then_some("host")) {
         let folder = Path::new(PATHS.data).join(part);
         let reason = if part == "agent" { "with its identity" } else { "" };
         add(PlanStep::Run(format!("rm -rf {}", folder.display())), reason);

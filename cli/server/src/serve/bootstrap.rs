@@ -29,7 +29,10 @@ pub(super) fn ensure_config(token_file: Option<&Path>) -> anyhow::Result<PathBuf
     };
     let token = node_config::read_token(token_file)?;
     let addresses = NodeAddresses::detect(&token, node_config::can_bind_dns_port())?;
-    write_new(PATHS.registry, EMPTY_REGISTRY)?;
+    match &addresses.membership.workloads {
+        Some(text) => write_new(node_config::WORKLOADS, text)?,
+        None => write_new(PATHS.registry, EMPTY_REGISTRY)?,
+    }
     write_new(CONFIG_FILE, &node_config::render(&addresses, &PATHS))?;
     print::note(&instructions(&addresses));
     Ok(path)
@@ -37,11 +40,20 @@ pub(super) fn ensure_config(token_file: Option<&Path>) -> anyhow::Result<PathBuf
 
 fn instructions(addresses: &NodeAddresses) -> String {
     let NodeAddresses { address, dns_port, .. } = addresses;
-    let registry = PATHS.registry;
+    let (registry, reached) = match addresses.membership.workloads {
+        Some(_) => (
+            node_config::WORKLOADS,
+            format!("Gateways reach it at port {}", node_config::HOST_PORT),
+        ),
+        None => (
+            PATHS.registry,
+            format!("Other clusters reach it at {address}, port {TUNNEL_PORT} over UDP and TCP"),
+        ),
+    };
     let [v4, v6] = node_config::ROUTE_COMMANDS;
     format!(
-        "Wrote {CONFIG_FILE}, and {registry} for this machine's services. Other clusters reach it \
-         at {address}, port {TUNNEL_PORT} over UDP and TCP.\nTo make calls from here, run as root \
+        "Wrote {CONFIG_FILE}, and {registry} for this machine's services. {reached}.\n\
+         To make calls from here, run as root \
          after each boot:\n  {v4}\n  {v6}\nand resolve names of other clusters at 127.0.0.1, port \
          {dns_port}. `rialto join machine` sets all of this up permanently."
     )

@@ -1,5 +1,6 @@
 //! Loads and validates the components' configuration files before anything starts.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use anyhow::{Context as _, anyhow, bail};
@@ -8,16 +9,21 @@ use rialto_agent::provider::{RegistryEvent, static_file};
 use rialto_client::print;
 use rialto_types::text;
 use serde::Deserialize;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 
 /// The configuration of one component, or of a whole node.
 pub(super) trait ComponentConfig: DeserializeOwned {
     /// The components that must be ready before a reload takes effect; 0 if there is no reload.
     const RELOADED_COMPONENTS: u32 = 0;
     const IS_CONTROL_PLANE: bool = false;
+    const IS_SINGLE_THREADED: bool = false;
 
     /// Validates the configuration as a start would.
     fn check(&self) -> anyhow::Result<()>;
+
+    fn host(&self) -> Option<&rialto_host::Config> {
+        None
+    }
 
     /// The agent's configuration, if this includes one; it names the registry.
     fn agent(&self) -> Option<&rialto_agent::Config> {
@@ -102,6 +108,33 @@ impl ComponentConfig for NodeConfig {
     }
 }
 
+/// The configuration of a machine that runs only a host proxy.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct HostNodeConfig {
+    pub(super) host: rialto_host::Config,
+}
+
+impl HostNodeConfig {
+    pub(super) fn is_in(path: &Path) -> bool {
+        read::<BTreeMap<String, IgnoredAny>>(path)
+            .is_ok_and(|sections| sections.contains_key("host"))
+    }
+}
+
+impl ComponentConfig for HostNodeConfig {
+    const RELOADED_COMPONENTS: u32 = 1;
+    const IS_SINGLE_THREADED: bool = true;
+
+    fn check(&self) -> anyhow::Result<()> {
+        Ok(())
+    }
+
+    fn host(&self) -> Option<&rialto_host::Config> {
+        Some(&self.host)
+    }
+}
+
 pub(crate) fn read<C: DeserializeOwned>(path: &Path) -> anyhow::Result<C> {
     let unreadable = || format!("cannot read the configuration in `{}`", path.display());
     let bytes = std::fs::read(path).with_context(unreadable)?;
@@ -158,6 +191,9 @@ pub(super) fn check_files(path: &Path, config: &impl ComponentConfig) -> anyhow:
     }
     if let Some(problem) = config.gateway().and_then(|it| it.caller_tls.as_ref()?.load(None).1) {
         bail!("`callerTls` cannot be used: {problem}");
+    }
+    if let Some(host) = config.host() {
+        rialto_host::Workloads::read(&host.workloads)?;
     }
     if let Some(agent) = config.agent() {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;

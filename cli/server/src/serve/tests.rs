@@ -103,6 +103,7 @@ fn the_generated_configuration_is_valid() {
     for address in ["203.0.113.20", "2001:db8::20"] {
         let address: IpAddr = address.parse().expect("an address");
         let reached = NodeAddresses {
+            membership: Default::default(),
             name: "vm-1".parse().expect("a name"),
             address,
             dns_port: 5353,

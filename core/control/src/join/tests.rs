@@ -46,6 +46,7 @@ fn an_agent_rejoins_only_after_a_failure_and_with_a_new_token_for_its_cluster() 
 
 fn token(name: &str, cluster: Option<&str>) -> JoinToken {
     JoinToken {
+        fleet: None,
         name: name.parse().expect("a name"),
         secret: "secret".into(),
         role: JoinRole::Agent,

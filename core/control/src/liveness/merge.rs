@@ -27,8 +27,11 @@ pub fn merge(reports: &[LivenessReport]) -> LivenessReport {
     for agent in &mut agents {
         agent.health.sort_by(|a, b| a.service.cmp(&b.service));
     }
+    let fleets = reports.iter().flat_map(|report| &report.fleets);
+    let fleets = best_by_key(fleets, |it| (&it.cluster, &it.agent), |it| it.age_ms);
     LivenessReport {
         member: None,
+        fleets: fleets.into_values().cloned().collect(),
         subscribers: subscribers.into_values().cloned().collect(),
         agents,
         left: left.into_values().cloned().collect(),

@@ -13,6 +13,7 @@ use rialto_types::resource::service::{EndpointCount, ServiceStatus};
 use serde::{Deserialize, Serialize};
 
 use super::direct_access::add_direct_access;
+use super::fleets::FleetReport;
 
 /// The liveness data that one node sends to another, or the merged data of all nodes.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -25,6 +26,8 @@ pub struct LivenessReport {
     /// Empty if the node runs an older release.
     pub left: Vec<GracefulExit>,
     pub standings: Vec<HeartbeatStatus>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub fleets: Vec<FleetReport>,
 }
 
 /// Identifies a gateway or DNS proxy.

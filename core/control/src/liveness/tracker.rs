@@ -5,11 +5,12 @@ use std::time::Instant;
 
 use rialto_types::finding::{AgentDiagnostics, DiagnosticsReport, Finding, FindingLevel};
 use rialto_types::format::Format;
-use rialto_types::id::{ClusterName, GatewayName, Revision, Role, Timestamp};
+use rialto_types::id::{ClusterName, GatewayName, InstanceId, Revision, Role, Timestamp};
 use rialto_types::report::HealthSummary;
 use rialto_types::resource::cluster::{ComponentContact, ContactState, SubscriberStatus};
 
 use super::direct_access;
+use super::fleets::FleetReport;
 use super::report::{
     AgentReport, GracefulExit, HeartbeatStatus, LivenessReport, MemberReport, SubscriberKey,
 };
@@ -27,6 +28,7 @@ pub struct LivenessTracker {
     heartbeats: BTreeMap<SubscriberKey, (Instant, HeartbeatStatus)>,
     /// When a duplicate of each cluster's agent was last refused.
     duplicate_agents: BTreeMap<ClusterName, Instant>,
+    fleets: BTreeMap<(ClusterName, InstanceId), (Instant, FleetReport)>,
     last_stream_id: u64,
 }
 
@@ -255,6 +257,11 @@ impl LivenessTracker {
         }
     }
 
+    pub fn record_fleet(&mut self, report: FleetReport, now: Instant) {
+        self.fleets.retain(|_, (at, _)| now <= *at + limits::LEASE);
+        self.fleets.insert((report.cluster.clone(), report.agent.clone()), (now, report));
+    }
+
     pub fn record_heartbeat(
         &mut self,
         part: SubscriberKey,
@@ -305,8 +312,11 @@ impl LivenessTracker {
             age_ms: age_ms(*at, now),
             ..heartbeat.clone()
         });
+        let fleets = self.fleets.values().filter(|(at, _)| now <= *at + limits::LEASE);
+        let fleets = fleets.map(|(at, it)| FleetReport { age_ms: age_ms(*at, now), ..it.clone() });
         LivenessReport {
             member,
+            fleets: fleets.collect(),
             subscribers: subscribers.collect(),
             agents: agents.collect(),
             left: left.collect(),

@@ -17,6 +17,7 @@ pub fn location_of(key: &Key, spec: Option<&Spec>) -> Option<Location> {
         (Kind::Tenant, _) => Scope::Tenant(key.name.clone()),
         (Kind::Role | Kind::ServiceAlias | Kind::ExternalService, _) => Scope::Federation,
         (_, Some(Spec::Guardrail(spec))) => spec.scope.clone(),
+        (_, Some(Spec::Host(spec))) => Scope::Cluster(spec.cluster.clone()),
         (_, Some(Spec::JoinToken(spec))) => {
             spec.cluster.clone().map_or(Scope::Federation, Scope::Cluster)
         }

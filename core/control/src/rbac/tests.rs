@@ -241,6 +241,8 @@ fn a_join_token_does_not_outlive_the_api_token_that_creates_it() {
     let creator = Permissions { expires_at, ..permissions(&state, "token:admin") };
     let create = |unix_ms| {
         let spec = Spec::JoinToken(JoinTokenSpec {
+            hosts: None,
+            revoked: Vec::new(),
             role: JoinRole::Agent,
             cluster: "east".parse().ok(),
             secret_hash: String::new(),

@@ -167,14 +167,20 @@ impl State {
         at: ApplyContext,
     ) -> Result<Effect, ApplyError> {
         let unknown = || ApplyError::ClusterUnknown { cluster: cluster.clone() };
+        let replaced = self.remove_replaced_machine(cluster);
         self.clusters.get_mut(cluster).ok_or_else(unknown)?.joined_by = token;
-        Ok(self.orphan_policies_of(cluster, at))
+        let mut effect = self.orphan_policies_of(cluster, at);
+        effect.touched.extend(replaced);
+        Ok(effect)
     }
 
     /// Clears `joined_by`, because a backup does not know the agents that joined after it.
     pub(super) fn clear_joined_by(&mut self) {
         for name in self.clusters.keys().cloned().collect::<Vec<_>>() {
-            self.clusters.get_mut(&name).expect("just listed").joined_by = None;
+            // A deleted gateway machine must stay out.
+            if self.gateway_machines(&name).next().is_none() {
+                self.clusters.get_mut(&name).expect("just listed").joined_by = None;
+            }
         }
     }
 
@@ -235,9 +241,10 @@ impl State {
     pub(super) fn check_cluster_unused(&self, key: &Key) -> Result<(), ApplyError> {
         let name = &super::cluster_name(&key.name);
         let referrers = self.referrers(&Reference::Cluster(name.clone())).map(Resource::key);
-        // Join tokens are deleted with their cluster, and so is most of what only it states.
-        let referrers = referrers
-            .filter(|key| key.kind != Kind::JoinToken && !self.goes_with_cluster(key, name));
+        // Tokens and hosts are deleted with their cluster, and so is most of what only it states.
+        let referrers = referrers.filter(|key| {
+            !matches!(key.kind, Kind::JoinToken | Kind::Host) && !self.goes_with_cluster(key, name)
+        });
         let referrers: Vec<Key> = referrers.collect();
         let by: Vec<String> = referrers.iter().map(Key::to_string).collect();
         if !by.is_empty() {
@@ -272,7 +279,8 @@ impl State {
             effect.services.insert(service.clone());
         }
         let naming = self.objects.referrers(&Reference::Cluster(name.clone())).map(Resource::key);
-        let tokens: Vec<Key> = naming.filter(|key| key.kind == Kind::JoinToken).collect();
+        let tokens: Vec<Key> =
+            naming.filter(|key| matches!(key.kind, Kind::JoinToken | Kind::Host)).collect();
         for token in tokens {
             self.objects.remove(&token);
             effect.touched.insert(token);

@@ -11,6 +11,7 @@ use rialto_types::id::{ClusterName, InstanceId, ResourceName, Revision, ServiceN
 use rialto_types::object::{Key, Resource};
 use rialto_types::report::ReportChange;
 use rialto_types::resource::cluster::JoinTokenSpec;
+use rialto_types::resource::host::HostSpec;
 use rialto_types::resource::rollout::RolloutPlan;
 use rialto_types::resource::route::BackendRef;
 use rialto_types::resource::statement::StatementChange;
@@ -184,6 +185,16 @@ pub enum Action {
     Override(Box<Put>),
     /// An override that takes an earlier change back, and so counts as a rollback.
     Undo(Box<Put>),
+    /// Records where a gateway machine listens.
+    PutHost {
+        name: InstanceId,
+        spec: Box<HostSpec>,
+    },
+    /// Removes hosts that are gone. Unlike deleted ones, they may join again.
+    ForgetHosts {
+        cluster: ClusterName,
+        names: Vec<InstanceId>,
+    },
     /// Adds an entry to the audit log for something that changes no object, such as a sign-in or a
     /// write that the user's roles do not allow.
     Audit {
@@ -248,6 +259,10 @@ impl Action {
     pub fn format(&self) -> Format {
         match self {
             Action::ApplyReport(report) => report.format(),
+            Action::PutHost { .. } | Action::ForgetHosts { .. } => Format::NINTH,
+            Action::CreateToken { spec, .. } if spec.role.grows_fleet() || spec.hosts.is_some() => {
+                Format::NINTH
+            }
             Action::Undo(put) => put.resource.format().max(Format::NINTH),
             Action::ShiftService { .. }
             | Action::BeginServiceRollout { .. }
@@ -322,6 +337,8 @@ impl Action {
                 "report of cluster {} at {}.{}",
                 report.cluster, report.epoch, report.revision
             ),
+            Action::PutHost { name, .. } => format!("put Host {name}"),
+            Action::ForgetHosts { cluster, .. } => format!("forget hosts of {cluster}"),
             Action::PutMember(member) => format!("put member {}", member.name),
             Action::ReplaceToken { .. } => "replace the administrator's token".into(),
             Action::RemoveMember { name } => format!("remove member {name}"),

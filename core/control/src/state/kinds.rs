@@ -54,6 +54,7 @@ impl KindRules {
                 ..Self::new(Affects::Cluster)
             },
             Kind::JoinToken | Kind::Service | Kind::ApiToken => Self::new(Affects::Nothing),
+            Kind::Host => Self { count_max: limits::HOSTS_MAX, ..Self::new(Affects::Nothing) },
             Kind::RoleBinding => Self::new(Affects::Grants),
             Kind::Guardrail => Self {
                 check_put: |state, guardrail, _| state.check_guardrail_count(guardrail),

@@ -73,6 +73,9 @@ impl State {
         if self.owning_cluster(key).is_some() {
             return self.delete_orphans(key, at);
         }
+        if key.kind == Kind::Host {
+            return self.revoke_host(key, at);
+        }
         self.check_unprotected(key)?;
         (KindRules::of(key.kind).check_delete)(self, key)?;
         let mut effect = self.remove_object(key);

@@ -35,6 +35,11 @@ impl State {
             let hint = "clusters report services; ask for their exports, routes or policies";
             return Err(Problem::new(Code::BadQuery, detail).with_field("at").with_hint(hint));
         }
+        if kind == Kind::Host {
+            let problem =
+                Problem::new(Code::BadQuery, "the earlier revisions of hosts are not kept");
+            return Err(problem.with_field("at").with_hint("the audit log says when each joined"));
+        }
         self.check_revision(revision)?;
         // Tokens change in the audit ring, which agents' reports can fill within minutes.
         if kind.is_writable() || !self.history.may_have_dropped_audit(kind, revision) {

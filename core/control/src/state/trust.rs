@@ -3,7 +3,7 @@
 //! CA keys are stored only in sealed (encrypted) form. `core` never opens them, and they appear in
 //! no history entry, document or log message.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use rialto_types::format::Format;
@@ -258,14 +258,15 @@ impl State {
             (Some(_), JoinRole::Member) => {
                 return field("spec.cluster", "a member of the control plane has no cluster");
             }
-            (None, JoinRole::Agent) => {
+            (None, JoinRole::Agent | JoinRole::Standby | JoinRole::Host) => {
                 return field("spec.cluster", "is required for this role");
             }
-            (Some(cluster), JoinRole::Agent) if !self.clusters.contains_key(cluster) => {
+            (Some(cluster), _) if !self.clusters.contains_key(cluster) => {
                 return Err(ApplyError::ClusterUnknown { cluster: cluster.clone() });
             }
-            (Some(_), JoinRole::Agent) | (None, JoinRole::Member) => {}
+            (Some(_), _) | (None, JoinRole::Member) => {}
         }
+        self.check_fleet_token(&key, &spec)?;
         let (ttl_max, reason) = match self.agreed >= Format::EIGHTH {
             true => (limits::JOIN_TOKEN_TTL_LONG_MAX, "is more than 90 days away"),
             false => (limits::JOIN_TOKEN_TTL_MAX, "is more than a day away"),
@@ -299,11 +300,20 @@ impl State {
     ) -> Result<Effect, ApplyError> {
         let mut spec =
             self.check_join_token(&redeem.name, &redeem.secret_hash, at.proposed_at)?.clone();
+        let mut admitted = BTreeSet::new();
+        if spec.role.grows_fleet() {
+            let effect = self.admit_host((&redeem.name, &spec), &redeem.instance, at)?;
+            if spec.role == JoinRole::Host {
+                return Ok(effect);
+            }
+            admitted = effect.touched;
+        }
         spec.used_at = Some(at.proposed_at);
         let metadata = Metadata::new(None, redeem.name.clone());
         let mut effect =
             self.write_object(Resource { metadata, spec: Spec::JoinToken(spec.clone()) }, at);
         effect.summary = format!("redeemed JoinToken {} for {}", redeem.name, redeem.instance);
+        effect.touched.extend(admitted);
         effect.success = Success::Redeemed(spec);
         Ok(effect)
     }

@@ -326,6 +326,8 @@ fn action(command_name: &str, rest: &str, words: &[&str], now: Timestamp) -> Act
         "token" => Action::CreateToken {
             name: words[0].parse().expect("a name"),
             spec: JoinTokenSpec {
+                hosts: None,
+                revoked: Vec::new(),
                 role: serde_json::from_value(words[1].into()).expect("a role"),
                 cluster: words.get(3).map(|cluster| cluster.parse().expect("a cluster")),
                 secret_hash: format!("hash-of-{}", words[0]),

@@ -140,6 +140,7 @@ impl<'a> Scenario<'a> {
         let endpoints: Arc<[LocalEndpoint]> = (0..total).map(endpoint).collect();
         LocalTable {
             tls: Default::default(),
+            fleet: Default::default(),
             cluster: cluster.clone(),
             epoch: 1,
             revision: 1,

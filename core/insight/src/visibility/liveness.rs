@@ -21,6 +21,7 @@ impl Visibility {
         }
         report.agents = self.agents(&report.agents);
         report.subscribers = self.subscribers(&report.subscribers);
+        report.fleets.retain(|fleet| self.sees_cluster(&fleet.cluster));
         report.left.retain(|left| self.sees_cluster(&left.part.cluster));
         report.standings.retain(|heartbeat| self.sees_cluster(&heartbeat.part.cluster));
         report

@@ -49,6 +49,7 @@ impl World {
         let start = Instant::now();
         let table = LocalTable {
             tls: Default::default(),
+            fleet: Default::default(),
             cluster: parse("east"),
             epoch: 1,
             revision: 1,

@@ -82,7 +82,11 @@ async fn a_stalled_reader_gets_all_data_before_a_fin_even_if_a_reset_follows() {
         }
         rialto_gateway_io::socket::reset_on_drop(&endpoint);
         drop(endpoint);
-        let stall = timeout(2 * limits::RELAY_BROKEN_GRACE, client.ready(Interest::ERROR)).await;
+        let stall = timeout(
+            2 * rialto_gateway_relay::limits::RELAY_BROKEN_GRACE,
+            client.ready(Interest::ERROR),
+        )
+        .await;
         stall.expect_err("the client is not reset");
         assert_eq!(received + read_all(&mut client).await.expect("a FIN").len(), sent);
     })

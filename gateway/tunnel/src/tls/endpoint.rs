@@ -237,6 +237,6 @@ fn listen(address: SocketAddr) -> io::Result<Socket> {
     // Each worker has a listener of its own.
     socket.set_reuse_port(true)?;
     socket.bind(&address.into())?;
-    socket.listen(limits::LISTEN_BACKLOG)?;
+    socket.listen(rialto_gateway_io::limits::LISTEN_BACKLOG)?;
     Ok(socket)
 }

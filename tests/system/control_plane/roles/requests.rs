@@ -78,7 +78,8 @@ impl Operation {
 
     fn name(&self, teams: &Teams, team: &str) -> String {
         match (self.id.as_str(), self.kind()) {
-            ("getJoinToken", _) => teams.join_token.clone(),
+            (_, Some(Kind::JoinToken)) => teams.join_token.clone(),
+            (_, Some(Kind::Host)) => teams.host.clone(),
             (_, Some(kind)) => teams::name(kind, team),
             ("viewCluster", _) => "east".into(),
             ("drainCluster", _) => "east:drain".into(),

@@ -62,6 +62,7 @@ pub(super) struct Teams {
     tokens: BTreeMap<&'static str, String>,
     /// The name of a join token for `east`.
     pub(super) join_token: String,
+    pub(super) host: String,
     /// After this revision, each team created its FailoverPolicy.
     pub(super) before_last_changes: String,
     /// The request lines that Prometheus received.
@@ -74,12 +75,14 @@ impl Teams {
         let dir = tempfile::tempdir().expect("a directory");
         let bridge = Bridge::run(dir, json!({ "prometheus": { "url": url } }));
         let agent = Agent::join(&bridge).await;
+        let host = join_host(&bridge).await;
         agent.report(&report(), Some(findings())).await;
         let join_token =
             bridge.get("/api/v1/jointokens").json()["items"][0]["metadata"]["name"].clone();
         let mut teams = Self {
             bridge,
             agent,
+            host,
             tokens: BTreeMap::new(),
             join_token: join_token.as_str().expect("the agent's token").to_owned(),
             before_last_changes: String::new(),
@@ -312,4 +315,16 @@ fn start_prometheus() -> (String, Receiver<String>) {
         }
     });
     (url, queries)
+}
+
+async fn join_host(bridge: &Bridge) -> String {
+    let token = bridge.stdout_of(&["join", "token", "--cluster", "east", "--hosts"]);
+    let token = rialto_wire::identity::token::decode(&token).expect("a token");
+    let joined = rialto_wire::enroll::host::redeem(
+        &token,
+        &"host".parse().expect("an id"),
+        &Default::default(),
+    )
+    .await;
+    joined.expect("redeemed").svid.id().as_component().expect("a host").1.into()
 }

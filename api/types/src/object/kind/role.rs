@@ -44,13 +44,18 @@ pub enum RoleKind {
 
 impl RoleKind {
     pub fn all() -> impl Iterator<Item = RoleKind> {
-        Kind::ALL.into_iter().map(Self::Object).chain([Self::Federation, Self::AuditLog])
+        Kind::ALL
+            .into_iter()
+            .filter(|kind| *kind != Kind::Host)
+            .map(Self::Object)
+            .chain([Self::Federation, Self::AuditLog])
     }
 }
 
 impl From<Kind> for RoleKind {
+    /// Whoever may admit hosts may list and revoke them.
     fn from(kind: Kind) -> Self {
-        Self::Object(kind)
+        Self::Object(if kind == Kind::Host { Kind::JoinToken } else { kind })
     }
 }
 
@@ -68,6 +73,9 @@ impl FromStr for RoleKind {
     type Err = id::Error;
     fn from_str(text: &str) -> Result<Self, id::Error> {
         let is_named = |kind: &RoleKind| kind.to_string().eq_ignore_ascii_case(text);
+        if matches!(text.parse(), Ok(Kind::Host)) {
+            return Err(id::invalid("kind", text, "`JoinToken`, whose permissions cover hosts"));
+        }
         let kind = text.parse().ok().map(Self::Object).or_else(|| Self::all().find(is_named));
         let expected = "a kind that `rialto get --help` lists, `Federation` or `AuditLog`";
         kind.ok_or_else(|| id::invalid("kind", text, expected))

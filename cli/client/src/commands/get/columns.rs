@@ -64,6 +64,23 @@ fn stated_by(item: &Document) -> String {
     each.collect::<Vec<_>>().join(",")
 }
 
+fn host_columns() -> Vec<Column> {
+    fn status(item: &Document, field: &str) -> String {
+        item.status.as_ref().map(|it| text(&it[field])).unwrap_or_default()
+    }
+    vec![
+        column("FLEET", |item, _| text(&item.spec["cluster"])),
+        column("ROLE", |item, _| {
+            if item.spec["grant"].is_null() { "gateway" } else { "host" }.into()
+        }),
+        column("ADDRESS", |item, _| status(item, "address")),
+        column("STATE", |item, _| status(item, "state").to_lowercase()),
+        wide_column("IDENTITIES", |item, _| join_strings(&item.spec["grant"]["identities"])),
+        wide_column("SERVICES", |item, _| join_strings(&item.spec["grant"]["services"])),
+        wide_column("TOKEN", |item, _| text(&item.spec["token"])),
+    ]
+}
+
 fn kind_columns(kind: Kind) -> Vec<Column> {
     match kind {
         Kind::Cluster => cluster_columns(),
@@ -81,6 +98,7 @@ fn kind_columns(kind: Kind) -> Vec<Column> {
         Kind::Tenant | Kind::Role => {
             vec![column("DESCRIPTION", |item, _| text(&item.spec["description"]))]
         }
+        Kind::Host => host_columns(),
         Kind::Guardrail => guardrail_columns(),
         Kind::ServiceAlias => alias_columns(),
         Kind::ExternalService => external_service_columns(),

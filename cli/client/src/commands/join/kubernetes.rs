@@ -115,8 +115,13 @@ async fn add_cluster_and_token(
         Err(error) => return Err(error.into()),
     }
     let cluster = Some(arguments.cluster.clone());
-    let request =
-        JoinTokenRequest { role: JoinRole::Agent, cluster, ttl, platform: Platform::Kubernetes };
+    let request = JoinTokenRequest {
+        role: JoinRole::Agent,
+        cluster,
+        hosts: None,
+        ttl,
+        platform: Platform::Kubernetes,
+    };
     let issued = client.create_token(&request, reason).await?;
     let ttl = duration::format(ttl);
     let at = issued.expires_at;

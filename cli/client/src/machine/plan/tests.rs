@@ -4,6 +4,8 @@ use super::*;
 
 fn machine() -> MachineState {
     MachineState {
+        has_workloads: false,
+        is_host: false,
         program: "/usr/bin/rialto".into(),
         has_systemd: true,
         has_resolved: true,
@@ -31,6 +33,7 @@ fn written(plan: &MachinePlan, file: &str) -> Option<String> {
 fn joined(machine: &MachineState, dns_port: u16) -> MachinePlan {
     let address = "203.0.113.20".parse().expect("an address");
     let reached = NodeAddresses {
+        membership: Default::default(),
         name: "vm-1".parse().expect("a name"),
         address,
         dns_port,
@@ -42,7 +45,13 @@ fn joined(machine: &MachineState, dns_port: u16) -> MachinePlan {
 #[test]
 fn a_machine_behind_a_proxy_advertises_nothing_and_keeps_the_password_private() {
     let (name, address) = ("vm-1".parse().expect("a name"), [0, 0, 0, 0].into());
-    let hidden = NodeAddresses { name, address, dns_port: 53, outbound_only: true };
+    let hidden = NodeAddresses {
+        membership: Default::default(),
+        name,
+        address,
+        dns_port: 53,
+        outbound_only: true,
+    };
     let plan = join(&machine(), &hidden, "rialto1.token", Some("http://me:a\"b@proxy:3128"));
     let config = written(&plan, NODE_CONFIG).expect("a configuration");
     assert!(

@@ -40,6 +40,7 @@ impl StateFixture {
         let (services, callers, usage) = <(_, Arc<_>, _)>::default();
         let table = &LocalTable {
             tls: Default::default(),
+            fleet: Default::default(),
             cluster,
             epoch: 1,
             revision: 1,

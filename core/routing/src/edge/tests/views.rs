@@ -62,6 +62,7 @@ fn explain_path(snapshot: &Snapshot, port: u16, path: &str) -> Explanation {
     };
     let table = LocalTable {
         tls: Default::default(),
+        fleet: Default::default(),
         cluster: east(),
         epoch: 1,
         revision: 1,

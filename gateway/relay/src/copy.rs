@@ -10,6 +10,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
+use futures::future::LocalBoxFuture;
 use rialto_gateway_io::scratch::ScratchBuffer;
 use rialto_gateway_io::socket::tls::SocketTls;
 use rialto_gateway_io::socket::{ResetGuard, poll_send};
@@ -18,9 +19,6 @@ use tokio::net::TcpStream;
 use tokio::net::tcp::{ReadHalf, WriteHalf};
 use tokio::time::sleep;
 
-use crate::throttle::Throttle;
-use crate::traffic::TrafficCounter;
-
 mod resets;
 
 use resets::{RelaySocket, WrapError, unless_sender_reset, wait_socket_error, wait_stream_reset};
@@ -28,33 +26,45 @@ use resets::{RelaySocket, WrapError, unless_sender_reset, wait_socket_error, wai
 /// The bytes that a relay has read from and written to its first socket. They are counted as they
 /// pass, because a flow may last for days or be interrupted.
 #[derive(Default)]
-pub(crate) struct RelayBytes {
-    pub(crate) read: Cell<u64>,
-    pub(crate) written: Cell<u64>,
+pub struct RelayBytes {
+    pub read: Cell<u64>,
+    pub written: Cell<u64>,
     /// The socket's peer closed its direction, and had been sent data by then.
-    pub(crate) socket_closed_after_reply: Cell<bool>,
+    pub socket_closed_after_reply: Cell<bool>,
     /// The same for the relay's other end.
-    pub(crate) other_closed_after_reply: Cell<bool>,
+    pub other_closed_after_reply: Cell<bool>,
+}
+
+pub trait ByteCounter {
+    fn add_bytes(&self, read: u64, written: u64);
+}
+
+pub trait BandwidthLimit {
+    fn is_limited(&self) -> bool;
+
+    /// Waits until some of the `ready` bytes may be sent, and returns how many.
+    fn acquire(&self, ready: usize) -> LocalBoxFuture<'_, usize>;
 }
 
 /// The byte counters and limits of a relay.
-pub(crate) struct RelayMeter<'a> {
-    pub(crate) bytes: &'a RelayBytes,
+pub struct RelayMeter<'a> {
+    pub bytes: &'a RelayBytes,
     /// Only set at the source gateway, where the first socket is the client's.
-    pub(crate) traffic: Option<&'a TrafficCounter>,
-    pub(crate) idle_max: Option<Duration>,
+    pub traffic: Option<&'a dyn ByteCounter>,
+    pub idle_max: Option<Duration>,
     /// The bandwidth limit. Only set at the endpoint's gateway.
-    pub(crate) throttle: Option<Throttle<'a>>,
+    pub throttle: Option<&'a dyn BandwidthLimit>,
 }
 
 #[derive(Clone, Copy)]
-pub(super) enum Direction {
+pub enum Direction {
     Read,
     Written,
 }
 
 impl RelayMeter<'_> {
-    pub(super) fn count(&self, direction: Direction, bytes: usize) {
+    #[inline]
+    pub fn count(&self, direction: Direction, bytes: usize) {
         let (read, written) = match direction {
             Direction::Read => (bytes as u64, 0),
             Direction::Written => (0, bytes as u64),
@@ -72,14 +82,14 @@ impl RelayMeter<'_> {
         }
     }
 
-    fn throttle(&self) -> Option<&Throttle<'_>> {
-        self.throttle.as_ref().filter(|throttle| throttle.is_limited())
+    fn throttle(&self) -> Option<&dyn BandwidthLimit> {
+        self.throttle.filter(|throttle| throttle.is_limited())
     }
 
     /// Splits off as much of `chunk` as the bandwidth limit allows, and counts it for `direction`.
     async fn next_piece(&self, chunk: &mut Bytes, direction: Direction) -> Bytes {
         let piece = match self.throttle() {
-            Some(throttle) => chunk.split_to(throttle.wait(throttle.reserve(chunk.len())).await),
+            Some(throttle) => chunk.split_to(throttle.acquire(chunk.len()).await),
             None => std::mem::take(chunk),
         };
         self.count(direction, piece.len());
@@ -102,7 +112,7 @@ impl RelayMeter<'_> {
 
 /// Why a flow ended before both directions were closed.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum TcpRelayError {
+pub enum TcpRelayError {
     #[error("the client's connection broke")]
     Client(#[source] io::Error),
     #[error("the endpoint's connection broke")]
@@ -115,7 +125,7 @@ pub(crate) enum TcpRelayError {
 
 impl TcpRelayError {
     /// The `reason` metric label.
-    pub(crate) fn label(&self) -> &'static str {
+    pub fn label(&self) -> &'static str {
         match self {
             Self::Client(_) | Self::Endpoint(_) => "socket_broke",
             Self::Idle => "idle",
@@ -126,7 +136,7 @@ impl TcpRelayError {
     }
 
     /// Whether the endpoint reset the connection, here or behind the tunnel.
-    pub(crate) fn is_endpoint_reset(&self) -> bool {
+    pub fn is_endpoint_reset(&self) -> bool {
         matches!(
             self,
             Self::Endpoint(_)
@@ -144,7 +154,7 @@ impl TcpRelayError {
     }
 }
 
-pub(crate) async fn relay_tunnel(
+pub async fn relay_tunnel(
     scratch: &ScratchBuffer,
     (socket, tls, owner): (&mut TcpStream, Option<&SocketTls>, WrapError),
     send: &mut SendStream,
@@ -188,7 +198,7 @@ pub(crate) async fn relay_tunnel(
     Err(error)
 }
 
-pub(crate) async fn relay_sockets(
+pub async fn relay_sockets(
     scratch: &ScratchBuffer,
     (client, tls): (&mut TcpStream, Option<&SocketTls>),
     (endpoint, endpoint_tls): (&mut TcpStream, Option<&SocketTls>),

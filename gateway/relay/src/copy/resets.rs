@@ -23,7 +23,7 @@ use super::TcpRelayError;
 use crate::limits;
 
 /// Wraps a socket's error as [`TcpRelayError::Client`] or [`TcpRelayError::Endpoint`].
-pub(super) type WrapError = fn(io::Error) -> TcpRelayError;
+pub(crate) type WrapError = fn(io::Error) -> TcpRelayError;
 
 /// The state of one socket that both directions of a relay share.
 pub(super) struct RelaySocket<'a> {

@@ -1,0 +1,154 @@
+//! What `rialto check` says about a fleet's machines. Pure.
+
+use rialto_types::finding::{Finding, FindingLevel};
+use rialto_types::fleet::HostReport;
+use rialto_types::id::{InstanceId, ServiceName};
+
+use super::merge::may_serve;
+use super::roster::{Machine, MachineReport, Roster};
+use crate::gateways::collide;
+use crate::limits;
+use crate::provider::RegistryService;
+
+const MACHINES: &str = "gateway machines";
+const HOSTS: &str = "hosts";
+
+pub(super) fn collect(roster: &Roster, own: &MachineReport) -> Vec<Finding> {
+    let mut found: Vec<(&InstanceId, Finding)> = Vec::new();
+    for (name, peer) in &roster.peers {
+        found.extend(of_peer(peer, own).into_iter().map(|it| (name, it)));
+    }
+    for (name, host) in roster.hosts.iter().filter(|(_, it)| !it.report.is_stopping) {
+        found.extend(of_host(roster, name, host).into_iter().map(|it| (name, it)));
+    }
+    // Hosts of one group tend to have the same problem.
+    found.sort_by_cached_key(|(_, it)| (it.level != FindingLevel::Failed, it.text.clone()));
+    let grouped =
+        found.chunk_by(|a, b| a.1 == b.1).take(limits::COMPONENT_FINDINGS_MAX).map(|group| {
+            let finding = group[0].1.clone();
+            Finding {
+                text: format!("{}: {}", list(group.iter().map(|it| it.0)), finding.text),
+                ..finding
+            }
+        });
+    let peers = roster.peers.values().filter(|it| it.is_connected()).count();
+    let hosts =
+        roster.hosts.values().filter(|it| it.is_connected() && !it.report.is_stopping).count();
+    let count =
+        |about, count| Finding::new(about, FindingLevel::Good, format!("{count} connected"));
+    let counts =
+        [(peers > 0).then(|| count(MACHINES, peers + 1)), (hosts > 0).then(|| count(HOSTS, hosts))];
+    counts.into_iter().flatten().chain(grouped).collect()
+}
+
+fn list<'a>(names: impl ExactSizeIterator<Item = &'a InstanceId>) -> String {
+    let more = names.len().saturating_sub(limits::MACHINES_NAMED_MAX);
+    let named =
+        Vec::from_iter(names.take(limits::MACHINES_NAMED_MAX).map(InstanceId::as_str)).join(", ");
+    if more > 0 { format!("{named} and {more} more") } else { named }
+}
+
+fn of_peer(peer: &Machine<MachineReport>, own: &MachineReport) -> Vec<Finding> {
+    let warning =
+        |text: String, fix| Finding::new(MACHINES, FindingLevel::Warning, text).with_fix(fix);
+    if !peer.is_connected() {
+        let text = "its agent is unreachable; what only that machine listed stays in service";
+        return vec![warning(
+            text.into(),
+            "start it and open its `fleet.agentPort`, or `rialto delete host NAME`",
+        )];
+    }
+    let other = &peer.report;
+    let is_new = |it: &&Finding| it.level != FindingLevel::Good && !own.findings.contains(it);
+    let mut all: Vec<Finding> = other.findings.iter().filter(is_new).cloned().collect();
+    let twin = other.gateways.iter().find(|it| own.gateways.iter().any(|own| collide(own, it)));
+    all.extend(twin.map(|it| {
+        warning(
+            format!("gateway {} has the id or address of another, and is left out", it.id),
+            "give each gateway its own `id` and `tunnel.advertise`",
+        )
+    }));
+    let service = other
+        .services
+        .iter()
+        .find(|(name, it)| own.services.get(*name).is_some_and(|own| differ(own, it)));
+    let caller = other
+        .callers
+        .iter()
+        .find(|(at, it)| !at.is_loopback() && own.callers.get(*at).is_some_and(|own| own != *it));
+    let differing = service
+        .map(|it| format!("service {}", it.0))
+        .or(caller.map(|it| format!("caller {}", it.0)));
+    all.extend(differing.map(|it| {
+        warning(
+            format!("it defines the {it} otherwise than the active agent"),
+            "make the machines' registries agree",
+        )
+    }));
+    let datagrams = loopback_udp(other, own).or_else(|| loopback_udp(own, other));
+    all.extend(datagrams.map(|it| {
+        warning(
+            format!("only one machine reaches the UDP ports of {it}, which are on loopback"),
+            "list its endpoints with their network addresses",
+        )
+    }));
+    all
+}
+
+fn differ(one: &RegistryService, other: &RegistryService) -> bool {
+    let [own, others] =
+        [one, other].map(|it| it.ports.iter().map(|port| (port.number, port.protocol)));
+    (one.exported, one.headless) != (other.exported, other.headless) || !own.eq(others)
+}
+
+fn loopback_udp<'a>(report: &'a MachineReport, other: &MachineReport) -> Option<&'a ServiceName> {
+    let mut only_here =
+        report.services.iter().filter(|(name, _)| !other.services.contains_key(*name));
+    Some(
+        only_here
+            .find(|(_, it)| {
+                it.endpoints.iter().any(|it| it.address.is_loopback() && !it.udp_ports.is_empty())
+            })?
+            .0,
+    )
+}
+
+fn of_host(roster: &Roster, name: &InstanceId, host: &Machine<HostReport>) -> Vec<Finding> {
+    let warning =
+        |text: String, fix| Finding::new(HOSTS, FindingLevel::Warning, text).with_fix(fix);
+    let failure = |text, fix| Finding { level: FindingLevel::Failed, ..warning(text, fix) };
+    if !host.is_connected() {
+        return vec![warning(
+            "unreachable".into(),
+            "start it and let it reach `fleet.agentPort`, or `rialto delete host NAME`",
+        )];
+    }
+    let HostReport { port, services, findings, .. } = &*host.report;
+    let mut all = findings.clone();
+    all.extend(host.copy.map(|(address, _)| {
+        failure(
+            format!("a copy at {address} is refused"),
+            "empty the copy's data directory; build images with `join machine --at-boot`",
+        )
+    }));
+    all.extend(host.is_blocked.then(|| {
+        failure(
+            format!("its port {port} cannot be reached, so its services get no calls"),
+            "open it for the gateway machines",
+        )
+    }));
+    for (service, state) in services {
+        if !may_serve(roster, name, service) {
+            all.push(failure(
+                format!("its token does not allow the service {service}"),
+                "join with a token that has this `--service`",
+            ));
+        } else if let Some((_, target)) = state.ports.first().filter(|_| !state.is_up) {
+            all.push(warning(
+                format!("nothing listens on 127.0.0.1:{target} for {service}"),
+                "start the server, or correct `targetPort`",
+            ));
+        }
+    }
+    all
+}

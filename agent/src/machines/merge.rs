@@ -1,0 +1,248 @@
+//! Adds what the fleet's other machines have to this machine's registry. Pure.
+//!
+//! A service's endpoints add up. Everything else comes from the first that has it: this machine,
+//! then connected gateway machines, then lost ones, then hosts.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+
+use rialto_types::backend_tls::{TlsPort, TlsTable};
+use rialto_types::fleet::{HostReport, HostService};
+use rialto_types::id::{InstanceId, ServiceName};
+use rialto_types::local::{EndpointHealth, EndpointProxy, FleetAccess, LocalTable};
+use rialto_types::resource::host::NamePattern;
+use rialto_types::resource::service::Transport;
+
+use super::roster::{Machine, MachineReport, Roster, endpoint_key};
+use crate::limits;
+use crate::provider::{Registry, RegistryEndpoint, RegistryPort, RegistryService};
+
+pub(crate) fn add_machines(registry: &mut Registry, roster: &Roster) {
+    let Some(own) = roster.own else { return };
+    let hosts =
+        roster.table.hosts.iter().map(|(name, grant)| (name.clone(), grant.identities.clone()));
+    let access =
+        FleetAccess { listen: Some(own.gateway), hosts: hosts.collect(), proxied: BTreeMap::new() };
+    let used: usize = registry.services.values().map(|it| it.endpoints.len()).sum();
+    let room = limits::ENDPOINTS_PER_CLUSTER_MAX.saturating_sub(used);
+    let mut merger = Merger { registry, access, room, present: BTreeMap::new(), is_full: false };
+    for (name, peer) in peers(roster) {
+        let addresses = roster.table.gateway_machines.get(name).copied().flatten();
+        merger
+            .add_peer(&peer.report, addresses.filter(|_| peer.is_connected()).map(|it| it.gateway));
+    }
+    let mut hosts = Vec::from_iter(&roster.hosts);
+    hosts.sort_by_key(|(_, it)| !it.is_connected());
+    for (name, host) in hosts {
+        for service in host.report.services.iter().filter(|(it, _)| may_serve(roster, name, it)) {
+            merger.add_hosted((name, host), service);
+        }
+    }
+    let Merger { access, is_full, .. } = merger;
+    registry.fleet = Arc::new(access);
+    registry.skipped.extend(is_full.then(|| {
+        "services or endpoints of other machines: the fleet has the most that it may".into()
+    }));
+}
+
+pub(super) fn may_serve(roster: &Roster, host: &InstanceId, service: &ServiceName) -> bool {
+    let allowed = roster.table.hosts.get(host).map_or(&[][..], |it| &it.services);
+    NamePattern::any_matches(allowed, &service.namespace, service.name.as_str())
+        && !roster.table.external.iter().any(|it| it.service == *service)
+}
+
+/// A port that one machine encrypts is encrypted by all.
+pub(crate) fn with_peer_tls(own: &Arc<TlsTable>, roster: &Roster) -> Arc<TlsTable> {
+    let mut merged = own.clone();
+    for other in peers(roster).map(|(_, it)| &it.report.tls).filter(|it| !it.ports.is_empty()) {
+        let table = Arc::make_mut(&mut merged);
+        for (service, ports) in &other.ports {
+            for (number, port) in ports {
+                let Some(policy) = other.policies.get(port.policy) else { continue };
+                table.ports.entry(service.clone()).or_default().entry(*number).or_insert_with(
+                    || {
+                        let known = table.policies.iter().position(|it| it.id == policy.id);
+                        table.policies.extend(known.is_none().then(|| policy.clone()));
+                        TlsPort { policy: known.unwrap_or(table.policies.len() - 1), ..*port }
+                    },
+                );
+            }
+        }
+    }
+    merged
+}
+
+/// This machine's services for the others, which cannot check its loopback endpoints.
+pub(crate) fn shared_services(
+    own: &Registry,
+    table: &LocalTable,
+) -> BTreeMap<ServiceName, Arc<RegistryService>> {
+    let mut services = own.services.clone();
+    for (name, service) in &mut services {
+        // The machine's own endpoints come first in the table.
+        let checked = table.services.get(name).into_iter().flat_map(|all| all.iter());
+        for (at, endpoint) in checked.take(service.endpoints.len()).enumerate() {
+            if endpoint.address.is_loopback() && endpoint.health == EndpointHealth::Unhealthy {
+                Arc::make_mut(service).endpoints[at].is_down = true;
+            }
+        }
+    }
+    services
+}
+
+fn peers(roster: &Roster) -> impl Iterator<Item = (&InstanceId, &Machine<MachineReport>)> {
+    let (live, lost): (Vec<_>, Vec<_>) = roster.peers.iter().partition(|(_, it)| it.is_connected());
+    live.into_iter().chain(lost)
+}
+
+struct Merger<'a> {
+    registry: &'a mut Registry,
+    access: FleetAccess,
+    /// For further endpoints.
+    room: usize,
+    is_full: bool,
+    present: BTreeMap<ServiceName, BTreeSet<(IpAddr, Vec<u16>)>>,
+}
+
+impl Merger<'_> {
+    /// Without a `gateway`, nothing leads to the peer's loopback.
+    fn add_peer(&mut self, peer: &MachineReport, gateway: Option<SocketAddr>) {
+        let registry = &mut *self.registry;
+        registry.other_gateways.extend_from_slice(&peer.gateways);
+        if let Some(namespaces) = &peer.namespaces {
+            let own = registry.services.keys().map(|it| it.namespace.clone());
+            registry
+                .namespaces
+                .get_or_insert_with(|| own.collect())
+                .extend(namespaces.iter().cloned());
+        }
+        for (address, caller) in peer.callers.iter().filter(|(it, _)| !it.is_loopback()) {
+            Arc::make_mut(&mut registry.callers).entry(*address).or_insert_with(|| caller.clone());
+        }
+        for (name, service) in &peer.services {
+            self.define(name, || RegistryService { endpoints: Vec::new(), ..(**service).clone() });
+            for endpoint in service.endpoints.iter().cloned() {
+                if !endpoint.address.is_loopback() {
+                    self.add_endpoint(name, endpoint);
+                } else if let Some(gateway) = gateway {
+                    self.add_proxied(name, endpoint, (None, gateway));
+                }
+            }
+        }
+    }
+
+    /// The service of a host that is away keeps its name and address, but not the endpoint.
+    fn add_hosted(
+        &mut self,
+        (id, host): (&InstanceId, &Machine<HostReport>),
+        (name, service): (&ServiceName, &HostService),
+    ) {
+        let ports =
+            service.ports.iter().filter(|(it, _)| it.app_protocol.transport() == Transport::Tcp);
+        let ports = ports.take(limits::PORTS_PER_SERVICE_MAX).map(|(port, target)| RegistryPort {
+            name: port.name.clone(),
+            number: port.port.get(),
+            target: target.get(),
+            protocol: port.app_protocol,
+        });
+        self.define(name, || RegistryService {
+            origin: None,
+            ports: ports.clone().collect(),
+            labels: BTreeMap::new(),
+            exported: service.export,
+            export: None,
+            options: Default::default(),
+            headless: false,
+            client_affinity_s: None,
+            endpoints: Vec::new(),
+            check: None,
+        });
+        let Some(address) =
+            host.address.filter(|_| host.is_connected() && !host.report.is_stopping)
+        else {
+            return;
+        };
+        let endpoint = RegistryEndpoint {
+            address: Ipv4Addr::LOCALHOST.into(),
+            hostname: None,
+            ports: ports.map(|it| (it.number, it.target)).collect(),
+            udp_ports: BTreeMap::new(),
+            is_down: !service.is_up || host.is_blocked,
+            zone: host.report.zone.clone(),
+            weight: None,
+        };
+        let listed = service.ports.iter().map(|(it, _)| (it.port.get(), it.app_protocol));
+        let agrees = |it: &Arc<RegistryService>| {
+            it.exported == service.export
+                && BTreeSet::from_iter(it.ports.iter().map(|port| (port.number, port.protocol)))
+                    == listed.collect()
+        };
+        if !self.registry.services.get(name).is_none_or(agrees) {
+            self.registry.skipped.push(format!(
+                "the ports or `export` of {name} on host {id}, which differ elsewhere"
+            ));
+        }
+        self.add_proxied(name, endpoint, (Some(id), SocketAddr::new(address, host.report.port)));
+    }
+
+    fn define(&mut self, name: &ServiceName, service: impl FnOnce() -> RegistryService) {
+        let Registry { services, namespaces, .. } = &mut *self.registry;
+        if services.contains_key(name) {
+            return;
+        }
+        if services.len() >= limits::SERVICES_PER_CLUSTER_MAX {
+            self.is_full = true;
+            return;
+        }
+        namespaces.iter_mut().for_each(|all| all.extend([name.namespace.clone()]));
+        services.insert(name.clone(), Arc::new(service()));
+    }
+
+    /// Lists a loopback endpoint under the address of its machine.
+    fn add_proxied(
+        &mut self,
+        name: &ServiceName,
+        endpoint: RegistryEndpoint,
+        (host, address): (Option<&InstanceId>, SocketAddr),
+    ) {
+        let listed = RegistryEndpoint {
+            address: address.ip(),
+            udp_ports: BTreeMap::new(),
+            ..endpoint.clone()
+        };
+        if listed.ports.is_empty() || !self.add_endpoint(name, listed) {
+            return;
+        }
+        for port in endpoint.ports.into_values() {
+            let proxy = EndpointProxy {
+                host: host.cloned(),
+                address,
+                target: SocketAddr::new(endpoint.address, port),
+            };
+            self.access
+                .proxied
+                .entry(name.clone())
+                .or_default()
+                .insert(SocketAddr::new(address.ip(), port), proxy);
+        }
+    }
+
+    fn add_endpoint(&mut self, name: &ServiceName, endpoint: RegistryEndpoint) -> bool {
+        let Some(service) = self.registry.services.get_mut(name) else { return false };
+        let present = self
+            .present
+            .entry(name.clone())
+            .or_insert_with(|| service.endpoints.iter().map(endpoint_key).collect());
+        if !present.insert(endpoint_key(&endpoint)) {
+            return false;
+        }
+        let Some(room) = self.room.checked_sub(1) else {
+            self.is_full = true;
+            return false;
+        };
+        self.room = room;
+        Arc::make_mut(service).endpoints.push(endpoint);
+        true
+    }
+}

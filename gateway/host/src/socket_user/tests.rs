@@ -1,0 +1,16 @@
+use std::net::{TcpListener, TcpStream};
+
+use super::*;
+
+#[test]
+fn only_an_open_socket_has_a_user() {
+    let (users, listener) =
+        (SocketUsers::open().unwrap(), TcpListener::bind("127.0.0.1:0").unwrap());
+    let server = listener.local_addr().unwrap();
+    let stream = TcpStream::connect(server).unwrap();
+    let client = stream.local_addr().unwrap();
+    assert_eq!(users.user_of(client, server), Some(nix::unistd::geteuid().as_raw()));
+    drop(stream);
+    assert_eq!(users.user_of(client, server), None);
+    assert_eq!(users.user_of(server, server), None, "a listener is no client");
+}

@@ -1,0 +1,98 @@
+//! The port for the other machines of a fleet. A host's call joins the path of local workloads,
+//! and another gateway reaches the endpoints on this machine's loopback.
+
+use std::io;
+use std::net::Ipv4Addr;
+use std::rc::Rc;
+
+use rialto_gateway_io::socket::tls::SocketTls;
+use rialto_gateway_relay::machine::{MachineHeader, respond};
+use rialto_routing::authorize::machine::{self, MachineRefusal};
+
+use super::Worker;
+use crate::ingress::Downstream;
+use crate::metrics::Side;
+use crate::shared::FlowGuard;
+
+impl Worker {
+    pub(super) async fn serve_machine(self: Rc<Self>, client: Downstream, _guard: FlowGuard) {
+        let source = client.source;
+        if let Err(error) = self.proxy_machine(client).await {
+            tracing::debug!(%source, %error, "the connection of another machine failed");
+        }
+    }
+
+    pub(super) fn reset_revoked_hosts(&self) {
+        let (local, machines) = (&self.shared.tables.current().local, &self.shared.machines);
+        machines.hosts.reset_if(|host| !local.fleet.hosts.contains_key(host));
+        machines.anonymous.reset_if(|source| local.callers.contains_key(source));
+    }
+
+    async fn proxy_machine(&self, mut client: Downstream) -> io::Result<()> {
+        let (shared, machines) = (&self.shared, &self.shared.machines);
+        let (tls, peer, header) = machines.tls.accept(&client.stream).await?;
+        let tables = shared.tables.current();
+        match header {
+            MachineHeader::Endpoint(header) => {
+                let verdict = machine::verify_gateway(&self.identity.id(), &peer).and_then(|()| {
+                    machine::verify_loopback_endpoint(&tables.local, &header.service, header.target)
+                });
+                if let Err(refusal) = verdict {
+                    return self.refuse_machine(&client, &tls, refusal).await;
+                }
+                let certificate = tables.local.tls.client_certificate.clone();
+                drop(tables);
+                machines
+                    .tls
+                    .serve_endpoint(
+                        &shared.scratch,
+                        (&mut client.stream, &tls),
+                        &header,
+                        &certificate,
+                    )
+                    .await
+            }
+            MachineHeader::Call { destination, port, caller } => {
+                let verdict = machine::verify_host_caller(&tables.local, &peer, caller.as_ref());
+                let verdict = verdict.and_then(|it| {
+                    machine::verify_destination(&tables.snapshot, &destination, port).map(|()| it)
+                });
+                let (host, identity) = match verdict {
+                    Ok(verified) => verified,
+                    Err(refusal) => return self.refuse_machine(&client, &tls, refusal).await,
+                };
+                // An unlisted user must not get the identity that the registry gives the address.
+                if identity.is_none() && tables.caller(client.source.ip()).identity.is_some() {
+                    client.source.set_ip(Ipv4Addr::UNSPECIFIED.into());
+                }
+                drop(tables);
+                let track = || machines.anonymous.track(client.source.ip(), &client.stream);
+                let _anonymous = identity.is_none().then(track).transpose()?;
+                let _tracked = machines.hosts.track(host, &client.stream)?;
+                respond(&client.stream, &tls, None).await?;
+                let (service, endpoint, tls) =
+                    (destination.service, destination.endpoint, Some(Rc::new(tls)));
+                self.serve_workload(Downstream {
+                    service,
+                    endpoint,
+                    port,
+                    tls,
+                    identity,
+                    ..client
+                })
+                .await;
+                Ok(())
+            }
+        }
+    }
+
+    async fn refuse_machine(
+        &self,
+        client: &Downstream,
+        tls: &SocketTls,
+        refusal: MachineRefusal,
+    ) -> io::Result<()> {
+        self.shared.metrics.count_refusal(Side::Near, refusal.label());
+        respond(&client.stream, tls, Some(refusal.to_string())).await
+    }
+}
