@@ -255,7 +255,7 @@ fn start_controllers(
     kube.stop_when_replaced(tasks, outputs.table.subscribe(), config.listen.port());
     kube.start_diagnostics(tasks, outputs.unaddressed.subscribe(), findings);
     kube.start_statements(tasks, admin.statements.clone(), admin.statement_statuses.subscribe());
-    let sources = (outputs.virtual_ips.subscribe(), admin.refused_exports.subscribe());
+    let sources = (outputs, admin.refused_exports.subscribe());
     kube.start_imports(tasks, bridges, config, sources, usage);
 }
 
