@@ -193,6 +193,10 @@ def main() -> None:
         folder = Path(name)
         folder.chmod(0o755)
         demo = Demo(folder, stack)
+        # The expected rates are those of one gateway in `vms`.
+        demo.run("demo", "stop", "vms.machine-2")
+        hosts = demo.run("get", "hosts").split()
+        demo.run("delete", "host", next(it for it in hosts if it.startswith("machine-2-")))
         kept = [case(demo) for case in (adaptive, federated, capacity)]
     sys.exit(not all(kept))
 

@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result};
 use serde_json::{Value, json};
 
 use super::plan::{
-    AddressPlan, App, BOOKSTORE_PORT, BRIDGE_HOSTS, DemoSite, Network, Workload, workloads,
+    AddressPlan, App, BOOKSTORE_PORT, BRIDGE_HOSTS, DemoSite, FLEET, Network, Workload, workloads,
 };
 
 pub(crate) const NAMESPACE: &str = "books";
@@ -101,6 +101,10 @@ impl DemoFiles {
             "tokenFile": self.join_token_path(token),
             "admin": admin,
         });
+        if site == FLEET {
+            config["id"] = json!("machine-1");
+            config["fleet"] = json!({ "address": plan.node_ip(site) });
+        }
         if self.edge_sites.contains(&site) {
             let tls = self.dir.join("settings").join("tls");
             config["edge"] = json!({ "objects": self.edge_objects_dir(), "certificates": tls });

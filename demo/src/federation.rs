@@ -3,6 +3,7 @@
 //! ```text
 //! bridge-1 -> admin token -> join tokens -> bridge-2, bridge-3
 //!                         -> clusters -> join tokens -> agents -> gateways, DNS proxies
+//!                                                              -> further machines of vms
 //! ```
 
 use std::fs;
@@ -10,7 +11,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result, bail, ensure};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
@@ -18,11 +19,12 @@ use super::cli_runner::{CliRunner, run_with_timeout};
 use super::config_files::{
     DemoFiles, NAMESPACE, account, bridge_name, cluster_resource, gateway_id,
 };
+use super::fleet::{self, HOST_SERVICE};
 use super::load::report::LoadReport;
 use super::namespaces::{HUB, Namespaces};
 use super::plan::{
-    AddressPlan, App, BOOKSTORE_PORT, BRIDGE_HOSTS, DemoSite, Network, NetworkLocation, WORKLOADS,
-    Workload, link_hosts,
+    AddressPlan, App, BOOKSTORE_PORT, BRIDGE_HOSTS, DemoSite, FLEET, HOST, Network,
+    NetworkLocation, SECOND_MACHINE, WORKLOADS, Workload, link_hosts,
 };
 use super::process::{ProcessSpec, ReadinessProbe, Supervisor};
 use super::{limits, link, teams};
@@ -80,7 +82,8 @@ impl DemoFederation {
             }
         }
         self.start_bridges().await?;
-        for site in DemoSite::CLUSTERS {
+        // The fleet comes first, because its other machines wait for its agent.
+        for site in DemoSite::CLUSTERS.into_iter().rev() {
             self.join_cluster(site).await?;
         }
         // The agents join meanwhile.
@@ -89,6 +92,7 @@ impl DemoFederation {
             self.start_data_plane(site).await?;
         }
         let names: Vec<_> = self.supervisor.names().map(str::to_owned).collect();
+        let machines = self.launch_machines().await?;
         for name in names {
             self.supervisor.wait_ready(&name).await?;
         }
@@ -96,6 +100,12 @@ impl DemoFederation {
             for service in ["productpage", "details", "reviews", "ratings"] {
                 self.wait_for_service(site, service).await?;
             }
+        }
+        for name in &machines {
+            self.supervisor.wait_ready(name).await?;
+        }
+        if !machines.is_empty() {
+            self.wait_for_service(DemoSite::East, HOST_SERVICE).await?;
         }
         self.cli.run_ok(&["shift", "books/reviews", "reviews-v1=100", "--wait"]).await?;
         Ok(())
@@ -121,6 +131,12 @@ impl DemoFederation {
         self.apply(site.name(), &resource, &[]).await?;
         let token = self.cli.run_ok(&["join", "token", "--cluster", site.name()]).await?;
         self.write_token(site.name(), &token)?;
+        if site == FLEET && self.plan.network == Network::Namespaces {
+            // With this token issued, the agent opens its port for other machines as it starts.
+            let token =
+                self.cli.run_ok(&["join", "token", "--cluster", site.name(), "--standby"]).await?;
+            self.write_token(SECOND_MACHINE.name, &token)?;
+        }
         self.files.write_agent(self.plan, site, site.name())?;
         let name = format!("{site}.agent");
         let admin = ReadinessProbe::Http(self.plan.agent_admin(site), "/readyz");
@@ -142,6 +158,29 @@ impl DemoFederation {
             self.supervisor.launch(spec)?;
         }
         Ok(())
+    }
+
+    /// Launches the fleet's further machines, and returns the names of their processes.
+    async fn launch_machines(&mut self) -> Result<Vec<String>> {
+        if self.plan.network == Network::Loopback {
+            return Ok(Vec::new());
+        }
+        // The host cannot reach the control plane, so its token must have an agent's address.
+        let begun = Instant::now();
+        while self.cli.run_ok(&["get", "hosts", "-o", "name"]).await?.trim().is_empty() {
+            ensure!(begun.elapsed() < limits::READY_TIMEOUT, "`{FLEET}` lists no gateway machine");
+            sleep(limits::RETRY_DELAY).await;
+        }
+        let allowed = format!("{NAMESPACE}/{HOST_SERVICE}");
+        let mut issue = vec!["join", "token", "--cluster", FLEET.name(), "--hosts"];
+        issue.extend(["--identity", &allowed, "--service", &allowed]);
+        self.write_token(HOST.name, &self.cli.run_ok(&issue).await?)?;
+        let mut names = Vec::new();
+        for spec in fleet::prepare(&self.files, self.plan)? {
+            names.push(spec.name.clone());
+            self.supervisor.launch(spec)?;
+        }
+        Ok(names)
     }
 
     /// Returns the spec of a Rialto server that uses the configuration file `name`.

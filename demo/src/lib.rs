@@ -29,6 +29,7 @@ mod command;
 mod config_files;
 mod edge;
 mod federation;
+mod fleet;
 mod forward;
 mod grpc;
 mod http;

@@ -103,6 +103,8 @@ pub(crate) const FIRST_RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 pub(crate) const LAST_SEEN_MAX: Duration = Duration::from_secs(2);
 /// Writes resume within this time after the leader's death; a used token is refused within it.
 pub(crate) const RESUME_TIME_MAX: Duration = Duration::from_secs(20);
+/// A standby agent reports within this time: five times its lease.
+pub(crate) const TAKEOVER_TIME_MAX: Duration = Duration::from_secs(30);
 /// Traffic that left a cluster is back within this time.
 pub(crate) const RETURN_TIME_MAX: Duration = Duration::from_secs(20);
 /// Time for two clusters to switch to the expected transport. A blocked transport is first retried

@@ -17,6 +17,7 @@
 
 use std::fs::{self, File};
 use std::io::Write as _;
+use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -27,7 +28,10 @@ use nix::sys::socket::{AddressFamily, SockFlag, SockProtocol, SockType, socket};
 use nix::unistd::{getegid, geteuid};
 
 use super::link;
-use super::plan::{AddressPlan, DemoSite, NetworkLocation, Workload, link_hosts, workloads};
+use super::plan::{
+    AddressPlan, DemoSite, FLEET, GATEWAY_HOSTS, Guest, MACHINES, SECOND_MACHINE, guests,
+    link_hosts,
+};
 
 pub(crate) mod attach;
 pub(crate) mod enter;
@@ -122,10 +126,17 @@ impl Namespaces {
             .with_context(|| format!("could not mount over `{}`", networks.display()))?;
         for site in DemoSite::ALL {
             namespaces.create(&site.to_string())?;
-            for workload in workloads(site) {
-                namespaces.create(&location_of(workload).to_string())?;
+            for guest in guests(site) {
+                namespaces.create(&guest.location().to_string())?;
             }
-            enter::write_resolver_files(dir, site, plan)?;
+            enter::write_resolver_files(dir, site.name(), plan.resolver(site).ip())?;
+        }
+        for machine in MACHINES {
+            enter::write_resolver_files(
+                dir,
+                &machine.location().to_string(),
+                Ipv4Addr::LOCALHOST.into(),
+            )?;
         }
         namespaces.create(HUB)?;
         namespaces.ip(HUB, &namespaces.hub_commands())?;
@@ -134,9 +145,8 @@ impl Namespaces {
             fs::write("/proc/sys/net/ipv4/ip_forward", "1")
                 .context("could not switch on forwarding")?;
             namespaces.ip(&site.to_string(), &namespaces.node_commands(site, plan))?;
-            for workload in workloads(site) {
-                namespaces
-                    .ip(&location_of(workload).to_string(), &workload_commands(workload, plan))?;
+            for guest in guests(site) {
+                namespaces.ip(&guest.location().to_string(), &guest_commands(guest, plan))?;
             }
         }
         enter_network(dir, DemoSite::Control.name())?;
@@ -208,16 +218,20 @@ impl Namespaces {
         let links = plan.link_ip(DemoSite::Control, 0);
         text += &format!("rule add from {workloads_here}/24 to {links}/16 prohibit\n");
         text += &format!("route add local {} dev lo src {node}\n", plan.vip_range(site));
-        for workload in workloads(site) {
-            let interface = format!("w{}", workload.host);
-            let peer = namespace_path(&self.dir, &location_of(workload).to_string());
-            let address = plan.workload_ip(site, workload.host);
+        for guest in guests(site) {
+            let interface = format!("w{}", guest.host);
+            let peer = namespace_path(&self.dir, &guest.location().to_string());
+            let address = plan.workload_ip(site, guest.host);
             text += &format!(
                 "link add {interface} type veth peer name eth0 netns {}\n\
                  link set {interface} up\n\
                  route add {address}/32 dev {interface} src {node}\n",
                 peer.display()
             );
+            if guest == SECOND_MACHINE {
+                let on_link = plan.link_ip(site, GATEWAY_HOSTS[1]);
+                text += &format!("route add {on_link}/32 dev {interface}\n");
+            }
         }
         text
     }
@@ -226,18 +240,24 @@ impl Namespaces {
 /// Where the link runs.
 pub(crate) const HUB: &str = "hub";
 
-fn workload_commands(workload: &Workload, plan: AddressPlan) -> String {
-    let address = plan.workload_ip(workload.site, workload.host);
-    let node = plan.node_ip(workload.site);
-    format!(
+fn guest_commands(guest: Guest, plan: AddressPlan) -> String {
+    let address = plan.workload_ip(guest.site, guest.host);
+    let node = plan.node_ip(guest.site);
+    let mut text = format!(
         "link set eth0 up\n\
          address add {address}/32 dev eth0\n\
          route add default via {node} dev eth0 onlink\n"
-    )
-}
-
-fn location_of(workload: &Workload) -> NetworkLocation {
-    NetworkLocation::workload(workload.site, workload.name)
+    );
+    if MACHINES.contains(&guest) {
+        text += &format!("route add local {} dev lo src {address}\n", plan.vip_range(FLEET));
+    }
+    if guest == SECOND_MACHINE {
+        let own = plan.link_ip(FLEET, GATEWAY_HOSTS[1]);
+        let links = plan.link_ip(DemoSite::Control, 0);
+        text += &format!("address add {own}/32 dev eth0\n");
+        text += &format!("route add {links}/16 via {node} dev eth0 onlink src {own}\n");
+    }
+    text
 }
 
 /// Moves the calling thread into the named network.

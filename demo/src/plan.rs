@@ -8,6 +8,7 @@
 //! | a cluster's gateways, on the link | `10.88.S.11`, `.12` | `127.88.S.11`, `.12` |
 //! | a cluster's node: agent, DNS proxy | `10.89.S.1`, DNS on port 53 | `127.89.S.1`, DNS on 5353 |
 //! | a workload, by its host number | `10.89.S.H` | `127.89.S.H` |
+//! | the further machines of `vms` | `10.89.3.2` with `10.88.3.12`, and `10.89.3.3` | none |
 //! | node-local only: REST, admin ports, the agent | `127.88.S.H` | the same |
 //! | virtual IPs | `246.0.0.0/16` in each cluster | `127.(240+S).0.0/16` |
 //!
@@ -150,6 +151,27 @@ pub(crate) const WORKLOADS: &[Workload] = &[
     workload(DemoSite::Vms, "ratings-1", 51, App::Ratings),
 ];
 
+/// A network behind a site's node: a workload's, or a further machine's.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Guest {
+    pub(crate) site: DemoSite,
+    pub(crate) name: &'static str,
+    pub(crate) host: u8,
+}
+
+impl Guest {
+    pub(crate) fn location(self) -> NetworkLocation {
+        NetworkLocation::workload(self.site, self.name)
+    }
+}
+
+/// The cluster that has several machines. Its node is the first gateway machine.
+pub(crate) const FLEET: DemoSite = DemoSite::Vms;
+pub(crate) const SECOND_MACHINE: Guest = Guest { site: FLEET, name: "machine-2", host: 2 };
+pub(crate) const HOST: Guest = Guest { site: FLEET, name: "host-1", host: 3 };
+/// Each has its own resolver and virtual IPs.
+pub(crate) const MACHINES: [Guest; 2] = [SECOND_MACHINE, HOST];
+
 /// The port of the bookstore's servers and services.
 pub(crate) const BOOKSTORE_PORT: u16 = 9080;
 /// Not the default port, which Debian's package binds on every address.
@@ -160,7 +182,7 @@ const BRIDGE_PORT: u16 = 7600;
 pub(crate) const REST_PORT: u16 = 7601;
 const MEMBER_ADMIN_PORT: u16 = 7602;
 const AGENT_ADMIN_PORT: u16 = 9902;
-const GATEWAY_ADMIN_PORT: u16 = 9903;
+pub(crate) const GATEWAY_ADMIN_PORT: u16 = 9903;
 const DNS_ADMIN_PORT: u16 = 9904;
 const AGENT_PORT: u16 = 9905;
 const EDGE_ADMIN_PORT: u16 = 9906;
@@ -277,6 +299,11 @@ pub(crate) fn link_hosts(site: DemoSite) -> &'static [u8] {
 
 pub(crate) fn workloads(site: DemoSite) -> impl Iterator<Item = &'static Workload> {
     WORKLOADS.iter().filter(move |workload| workload.site == site)
+}
+
+pub(crate) fn guests(site: DemoSite) -> impl Iterator<Item = Guest> {
+    let machines = MACHINES.into_iter().filter(move |it| it.site == site);
+    workloads(site).map(move |it| Guest { site, name: it.name, host: it.host }).chain(machines)
 }
 
 #[cfg(test)]

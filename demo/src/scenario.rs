@@ -13,6 +13,7 @@ use super::federation::DemoFederation;
 use super::limits::STEP_TIMEOUT;
 
 mod control;
+mod machines;
 mod policy;
 mod traffic;
 mod transport;
@@ -65,6 +66,7 @@ async fn run_steps(
     }
     step!("the last endpoint of details in east dies", traffic::kill_last_endpoint);
     step!("a gateway of west is killed", traffic::gateway_killed);
+    step!("vms loses the gateway machine with its active agent", machines::lose_gateway_machine);
     step!("the leader is killed, then all nodes", control::kill_nodes);
     step!("the control plane is stopped", control::control_plane_down);
     step!("reviews shifts from v1 to v3", policy::shift);

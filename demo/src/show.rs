@@ -157,7 +157,8 @@ pub(crate) fn loopback_notice(reason: &anyhow::Error) -> String {
         "{reason:#}\n\
          The demo goes on with addresses of 127.0.0.0/8 on this machine's own network. Lost: the\n\
          link with its delay and loss, `rialto demo link`, ports 53 and 80, the system's resolver\n\
-         (use `dig -p` and `curl --connect-to`), and the wall between the clusters.\n\n"
+         (use `dig -p` and `curl --connect-to`), the wall between the clusters, and the further\n\
+         machines of `vms`.\n\n"
     )
 }
 

@@ -28,6 +28,7 @@ pub(crate) fn what_to_try(
     let calls = calls_to_try(plan, &federation.cli.exe);
     let link = if plan.network == Network::Namespaces { LINKS_TO_TRY } else { NO_LINKS };
     let telemetry = telemetry_to_try(plan, &federation.files, outside);
+    let fleet = if plan.network == Network::Namespaces { FLEET_TO_TRY } else { "" };
     let rollouts = rollouts_to_try(plan);
     let capacity = federation.files.write_resources("details-capacity", &capacity_policy())?;
     let capacity = capacity_to_try(plan, &federation.cli.exe, &capacity);
@@ -54,6 +55,7 @@ pub(crate) fn what_to_try(
          rialto demo kill east.details-1\n\
          rialto demo start east.details-1\n\
          {link}\n\
+         {fleet}\
          # move traffic\n\
          rialto shift books/reviews reviews-v1=90 reviews-v3=10 --wait\n\
          rialto shift books/reviews reviews-v3=100 --wait\n\
@@ -84,6 +86,15 @@ const TEAMS_TO_TRY: &str = "\
 rialto demo sign-in shop
 rialto get services --token-file $RIALTO_DEMO_FOLDER/billing.token
 rialto auth who-can write httproutes -n books
+
+";
+
+const FLEET_TO_TRY: &str = "\
+# vms has two gateway machines and a host, whose calls outlive either machine
+rialto get hosts
+rialto demo kill vms.machine-2
+rialto demo exec vms --as host-1 -- curl -s http://details.books.svc.clusterset.local:9080/about
+rialto demo start vms.machine-2
 
 ";
 

@@ -12,7 +12,7 @@ use nix::sched::{CloneFlags, setns};
 use nix::sys::signal::{SigSet, Signal};
 
 use super::enter::HostUser;
-use crate::plan::{CONSOLE, DemoSite, Network, NetworkLocation, workloads};
+use crate::plan::{CONSOLE, DemoSite, Network, NetworkLocation, guests};
 use crate::running::RunningDemo;
 use crate::signals::wait_for_child;
 
@@ -69,8 +69,8 @@ fn target_location(arguments: &Arguments) -> Result<NetworkLocation> {
     if name == NODE {
         return Ok(NetworkLocation::node(site));
     }
-    if !workloads(site).any(|workload| workload.name == name) {
-        let names: Vec<_> = workloads(site).map(|workload| workload.name).collect();
+    if !guests(site).any(|workload| workload.name == name) {
+        let names: Vec<_> = guests(site).map(|workload| workload.name).collect();
         bail!("`{site}` has no workload `{name}`; it has {NODE}, {}", names.join(", "));
     }
     Ok(NetworkLocation::workload(site, name))

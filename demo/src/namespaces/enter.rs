@@ -1,6 +1,7 @@
 //! `rialto demo enter`: enters a network of the demo, then execs a program.
 
 use std::fs;
+use std::net::IpAddr;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -12,7 +13,7 @@ use nix::sys::prctl::set_pdeathsig;
 use nix::sys::signal::Signal;
 
 use super::{enter_network, map_user, unshare_mounts};
-use crate::plan::{AddressPlan, DemoSite};
+use crate::plan::DemoSite;
 
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct Arguments {
@@ -21,7 +22,7 @@ pub(crate) struct Arguments {
     /// A network of the demo; without it the program stays on this one
     #[arg(long)]
     network: Option<String>,
-    /// The site whose resolver the program uses
+    /// The site whose resolver the program uses, unless its network has one
     #[arg(long, requires = "network")]
     resolver_of: Option<DemoSite>,
     /// Run the program as `UID:GID` instead of the namespace's root
@@ -64,7 +65,9 @@ pub(crate) fn run(arguments: &Arguments) -> Result<std::convert::Infallible> {
         enter_network(&arguments.folder, network)?;
     }
     if let Some(site) = arguments.resolver_of {
-        use_resolver_of(&arguments.folder, site)?;
+        let dir = &arguments.folder;
+        let own = arguments.network.as_deref().filter(|name| etc(dir, name).exists());
+        use_resolver_of(dir, own.unwrap_or(site.name()))?;
     }
     if let Some(HostUser { user, group }) = arguments.user {
         unshare(CloneFlags::CLONE_NEWUSER).context("could not drop the namespace's root")?;
@@ -75,14 +78,11 @@ pub(crate) fn run(arguments: &Arguments) -> Result<std::convert::Infallible> {
     Err(anyhow!(error).context(format!("could not run `{}`", program.display())))
 }
 
-/// Writes what programs of a site see as `/etc/resolv.conf` and `/etc/nsswitch.conf`.
-pub(super) fn write_resolver_files(dir: &Path, site: DemoSite, plan: AddressPlan) -> Result<()> {
-    let etc = etc(dir, site);
+/// Writes what programs of a site or a machine see as `/etc/resolv.conf` and `/etc/nsswitch.conf`.
+pub(super) fn write_resolver_files(dir: &Path, name: &str, address: IpAddr) -> Result<()> {
+    let etc = etc(dir, name);
     fs::create_dir_all(&etc).with_context(|| format!("could not make `{}`", etc.display()))?;
-    let resolver = format!(
-        "# the DNS proxy of `{site}`, by `rialto demo`\nnameserver {}\n",
-        plan.resolver(site).ip()
-    );
+    let resolver = format!("# the DNS proxy of `{name}`, by `rialto demo`\nnameserver {address}\n");
     fs::write(etc.join("resolv.conf"), resolver).context("could not write `resolv.conf`")?;
     // A host that asks systemd-resolved or mDNS first would never ask the proxy.
     let sources = fs::read_to_string("/etc/nsswitch.conf").unwrap_or_default();
@@ -94,9 +94,9 @@ pub(super) fn write_resolver_files(dir: &Path, site: DemoSite, plan: AddressPlan
     fs::write(etc.join("nsswitch.conf"), text).context("could not write `nsswitch.conf`")
 }
 
-fn use_resolver_of(dir: &Path, site: DemoSite) -> Result<()> {
+fn use_resolver_of(dir: &Path, name: &str) -> Result<()> {
     unshare_mounts()?;
-    let etc = etc(dir, site);
+    let etc = etc(dir, name);
     bind_mount(&etc.join("resolv.conf"), "/etc/resolv.conf")
         .context("`/etc/resolv.conf` must exist for the program to get a resolver of its own")?;
     if Path::new("/etc/nsswitch.conf").exists() {
@@ -116,6 +116,6 @@ fn bind_mount(from: &Path, over: &str) -> Result<()> {
         .with_context(|| format!("could not put `{}` over `{over}`", from.display()))
 }
 
-fn etc(dir: &Path, site: DemoSite) -> PathBuf {
-    dir.join("etc").join(site.name())
+fn etc(dir: &Path, name: &str) -> PathBuf {
+    dir.join("etc").join(name)
 }

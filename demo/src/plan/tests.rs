@@ -6,7 +6,7 @@ use super::*;
 fn no_two_workloads_of_a_site_share_an_address_or_a_name() {
     let mut addresses = BTreeSet::new();
     let mut names = BTreeSet::new();
-    for workload in WORKLOADS {
+    for workload in DemoSite::ALL.into_iter().flat_map(guests) {
         assert!(addresses.insert((workload.site, workload.host)), "{workload:?}");
         assert!(names.insert((workload.site, workload.name)), "{workload:?}");
         assert!(workload.host > 1, "host 1 is the node: {workload:?}");

@@ -47,6 +47,18 @@ fn the_fleet_example_is_a_valid_registry() {
 }
 
 #[test]
+fn the_host_examples_pass_the_configuration_check() -> anyhow::Result<()> {
+    let mut node: Value = read(&settings("host-node"));
+    node["host"]["workloads"] = serde_json::to_value(settings("host"))?;
+    let file = tempfile::NamedTempFile::new()?;
+    fs::write(&file, node.to_string())?;
+    let mut check = std::process::Command::new(env!("CARGO_BIN_EXE_rialto"));
+    let output = check.args(["node", "--check", "--config"]).arg(file.path()).output()?;
+    anyhow::ensure!(output.status.success(), "{output:?}");
+    Ok(())
+}
+
+#[test]
 fn example_configs_parse_and_every_setting_is_documented() {
     let guide = reference("configuration.md");
     check_settings(&guide, "bridge", read::<rialto_bridge::Config>(&settings("bridge")));

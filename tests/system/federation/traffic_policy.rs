@@ -24,6 +24,7 @@ http.server.ThreadingHTTPServer(("10.89.2.32", 9080), Broken).serve_forever()
 #[test]
 fn traffic_policies_take_effect_for_callers() -> anyhow::Result<()> {
     let running = RunningDemo::start(&[])?;
+    running.remove_second_machine()?;
     endpoints_take_turns_or_keep_their_users(&running)?;
     what_is_beyond_a_capacity_goes_to_another_cluster(&running)?;
     each_cluster_or_tenant_has_a_limit_of_its_own(&running)?;

@@ -62,6 +62,17 @@ impl RunningDemo {
         self.run(&[&["exec", site, "--", "curl", "-sS", "-m", "60"], arguments].concat())
     }
 
+    /// Leaves `vms` with one gateway, which then has the whole of each limit.
+    pub(crate) fn remove_second_machine(&self) -> anyhow::Result<()> {
+        self.run(&["stop", "vms.machine-2"])?;
+        let hosts = self.rialto(&["get", "hosts"])?;
+        let name = hosts.split_whitespace().find(|it| it.starts_with("machine-2-"));
+        self.rialto(&["delete", "host", name.context("no second machine")?])?;
+        wait_until("vms has one gateway", || {
+            Ok(!self.rialto(&["get", "cluster", "vms", "-o", "json"])?.contains("10.88.3.12"))
+        })
+    }
+
     /// Replaces the TrafficPolicy of a bookstore service.
     pub(crate) fn apply_traffic_policy(&self, service: &str, spec: &Value) -> anyhow::Result<()> {
         let file = self.home.path().join("policy.json");
