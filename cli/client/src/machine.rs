@@ -36,7 +36,7 @@ const RESOLVED_STUB: &str = "127.0.0.53";
 /// Shows the plan and asks for confirmation. `rialto leave` undoes it.
 #[derive(Debug, clap::Args)]
 pub struct Join {
-    /// A file with the token that `rialto join token --cluster NAME` prints
+    /// A file with the token that `rialto join token --cluster NAME` prints, or `-` for stdin
     #[arg(long, value_name = "FILE")]
     token_file: PathBuf,
     /// For a machine that other clusters cannot dial: its gateway opens all connections itself
@@ -81,7 +81,8 @@ pub(crate) async fn join(arguments: &Join) -> anyhow::Result<()> {
         "this machine is a node already: {NODE_CONFIG} exists; `rialto leave` removes it"
     );
     unit::ensure_no_separate_units()?;
-    let token = node_config::read_token(&arguments.token_file)?;
+    let text = read_token_text(&arguments.token_file)?;
+    let token = rialto_wire::identity::token::decode(&text)?;
     // A non-root user previewing the plan cannot bind port 53, but the DNS proxy will be able to.
     let can_bind = node_config::can_bind_dns_port() || !geteuid().is_root();
     let mut addresses = match arguments.outbound_only {
@@ -93,7 +94,6 @@ pub(crate) async fn join(arguments: &Join) -> anyhow::Result<()> {
     parsed.context("`--proxy` or RIALTO_PROXY is not valid")?;
     let machine = inspect()?;
     arguments.apply_to(&mut addresses, &machine)?;
-    let text = rialto_wire::text_file::read(&arguments.token_file).context("it was read before")?;
     let plan = plan::join(&machine, &addresses, &text, proxy);
     if !arguments.consent.ask(&format!("This machine joins its cluster:\n{}", plan::show(&plan)))? {
         return Ok(());
@@ -125,6 +125,15 @@ pub(crate) async fn join(arguments: &Join) -> anyhow::Result<()> {
         print::note(&format!("Start it with `rialto node --config {NODE_CONFIG}`{with}."));
     }
     Ok(())
+}
+
+/// The file may be a pipe, which can be read only once.
+fn read_token_text(file: &Path) -> anyhow::Result<String> {
+    let text = match file == Path::new("-") {
+        true => io::read_to_string(io::stdin()),
+        false => rialto_wire::text_file::read(file),
+    };
+    text.with_context(|| format!("cannot read the join token in `{}`", file.display()))
 }
 
 impl Join {
