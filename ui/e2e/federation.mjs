@@ -407,6 +407,29 @@ const checks = [
     },
   ],
   [
+    'a_fleet_lists_its_machines_and_a_revoked_host_cannot_call',
+    async () => {
+      const url = 'http://details.books.svc.clusterset.local:9080/about';
+      const onHost = (/** @type {string} */ script) =>
+        demo.command('exec', 'vms', '--as', 'host-1', '--', 'timeout', '60', 'sh', '-c', script);
+      await onHost(`until curl -sf ${url}; do :; done`);
+      await page.goto(`${demo.address}/clusters/vms`);
+      await panel('Hosts').getByText('3 connected').waitFor();
+      await panel('Hosts').scrollIntoViewIfNeeded();
+      await inAllViewports('fleet');
+      await panel('Hosts')
+        .getByRole('button', { name: /^Revoke host-1-/ })
+        .press('Enter');
+      await dialog.getByLabel('command', { exact: true }).getByText('host-1-').waitFor();
+      await shot(page, 'demo-revoke-host');
+      await dialog.getByRole('button', { name: 'Revoke', exact: true }).press('Enter');
+      await dialog.getByText(/Done, as revision/).waitFor();
+      await press('Escape');
+      await panel('Hosts').getByText('2 connected', { exact: true }).waitFor();
+      await onHost(`while curl -sf -o /dev/null ${url}; do :; done`);
+    },
+  ],
+  [
     'signing_out_invalidates_a_saved_cookie',
     async () => {
       const kept = await context.cookies();

@@ -3,6 +3,9 @@
 import { api, call, unwrap } from './request';
 import type { MatrixQuery, StoredObject, TokenRequest, Verb } from './views';
 
+/** The API's maximum page size. */
+export const PAGE_SIZE = 500;
+
 export function whoAmI() {
   return unwrap(api.GET('/api/v1/auth/whoami'));
 }
@@ -31,11 +34,11 @@ export async function listObjects<Spec>(plural: string): Promise<StoredObject<Sp
   for (let query = ''; ;) {
     const page = await call<{ items: typeof items; continue?: string | null }>(
       'GET',
-      plural + query,
+      `${plural}?limit=${PAGE_SIZE}${query}`,
     );
     items.push(...page.items);
     if (page.continue == null) return items;
-    query = `?continue=${encodeURIComponent(page.continue)}`;
+    query = `&continue=${encodeURIComponent(page.continue)}`;
   }
 }
 

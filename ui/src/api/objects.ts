@@ -1,4 +1,4 @@
-// Polled lists of the stored objects that describe teams.
+// Polled lists of all stored objects of a kind.
 
 import { useQuery } from '@tanstack/react-query';
 import { listObjects } from './access';

@@ -50,13 +50,20 @@ function isShared(grant: Grant, { verb, kind }: Needed): boolean {
   return kind === 'Role' || (kind === 'Cluster' && !grant.scope.startsWith('cluster:'));
 }
 
+/** Whoever may admit hosts may list and revoke them. */
+function permissionKind(kind: string): string {
+  return kind === 'Host' ? 'JoinToken' : kind;
+}
+
 export function permissionsOf(user: WhoAmI | undefined): Permissions {
   return {
     user,
     can: (verb, kind, location) =>
       user?.grants.some(
         (grant) =>
-          grant.permissions.some((held) => held.verb === verb && held.kind === kind) &&
+          grant.permissions.some(
+            (held) => held.verb === verb && held.kind === permissionKind(kind),
+          ) &&
           (location === undefined || covers(grant, location) || isShared(grant, { verb, kind })),
       ) ?? true,
   };
@@ -135,7 +142,8 @@ export function AskForAccess({ action, ...needed }: Needed & { action?: string }
 }
 
 /** Names a missing permission, and lists who could grant it. */
-export function Grantors({ verb, kind, location }: Needed) {
+export function Grantors({ verb, location, ...needed }: Needed) {
+  const kind = permissionKind(needed.kind);
   const { data, error } = useQuery({
     queryKey: ['can-i', verb, kind, location],
     queryFn: () => canI(verb, kind, location),

@@ -10,10 +10,12 @@ export type Maybe<T> = T | null | undefined;
 export interface StoredObject<Spec> {
   metadata: Schemas['Metadata'];
   spec: Spec;
+  status?: unknown;
 }
 export interface Specs {
   ApiToken: Schemas['ApiTokenSpec'];
   Cluster: Schemas['ClusterSpec'];
+  Host: Schemas['HostSpec'];
   RoleBinding: Schemas['RoleBindingSpec'];
   Tenant: Schemas['TenantSpec'];
   Workspace: Schemas['WorkspaceSpec'];
@@ -48,6 +50,7 @@ export type FaultsChanged = Schemas['FaultsChanged'];
 export type Finding = Schemas['Finding'];
 export type Gap = Schemas['Gap'];
 export type ComponentSummary = Schemas['PartLine'];
+export type HostStatus = Schemas['HostStatus'];
 export type JoinTokenIssued = Schemas['JoinTokenIssued'];
 export type Level = Schemas['Level'];
 export type Link = Schemas['Link'];

@@ -29,6 +29,8 @@ interface Props<T extends Preview> {
   apply: (reason: string) => Promise<{ revision: string }>;
   describe: (preview: T | undefined) => ReactNode;
   isNoOp?: (preview: T) => boolean;
+  /** The action cannot be undone, and gateways do not confirm it. */
+  isFinal?: boolean;
   children?: ReactNode;
   onClose: () => void;
 }
@@ -44,6 +46,7 @@ export function ActionDialog<T extends Preview>({
   apply,
   describe,
   isNoOp,
+  isFinal = false,
   children,
   onClose,
 }: Props<T>) {
@@ -122,10 +125,16 @@ export function ActionDialog<T extends Preview>({
           </>
         ) : (
           <>
-            <ConvergenceStatus revision={done.revision} />
+            {isFinal ? (
+              <p className="strong" role="status">
+                Done, as revision <code>{done.revision}</code>
+              </p>
+            ) : (
+              <ConvergenceStatus revision={done.revision} />
+            )}
             {shown && <ProblemNote problem={shown} />}
             <div className="dialog-foot">
-              {done.before !== '' && done.before !== done.revision && (
+              {!isFinal && done.before !== '' && done.before !== done.revision && (
                 <Button
                   variant="default"
                   size="sm"

@@ -25,7 +25,7 @@ export function locationOf(document: Document): string {
   if (metadata.namespace) return `namespace:${metadata.namespace}`;
   if (['Cluster', 'Workspace', 'Tenant'].includes(kind))
     return `${kind.toLowerCase()}:${metadata.name}`;
-  const cluster = kind === 'JoinToken' ? textAt(document, ['spec', 'cluster']) : '';
+  const cluster = ['JoinToken', 'Host'].includes(kind) ? textAt(document, ['spec', 'cluster']) : '';
   return cluster ? `cluster:${cluster}` : textAt(document, ['spec', 'scope']) || 'federation';
 }
 

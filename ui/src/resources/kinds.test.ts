@@ -67,6 +67,7 @@ test.each([
   ['Workspace', { name: 'shop' }, {}, 'workspace:shop'],
   ['RoleBinding', { name: 'a' }, { scope: 'tenant:retail' }, 'tenant:retail'],
   ['JoinToken', { name: 'a' }, { cluster: 'east' }, 'cluster:east'],
+  ['Host', { name: 'a' }, { cluster: 'vms' }, 'cluster:vms'],
   ['Role', { name: 'a' }, {}, 'federation'],
 ])('permissions on a %s are checked where it is', (kind, metadata, spec, location) => {
   expect(locationOf({ apiVersion: '', kind, metadata, spec })).toBe(location);

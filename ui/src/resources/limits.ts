@@ -1,7 +1,5 @@
 // Sizes and intervals of the Resources area.
 
-/** The API's maximum page size. */
-export const PAGE_SIZE = 500;
 /** Configuration changes rarely, and the user's own writes refresh a list at once. */
 export const POLL_MS = 10_000;
 /** More suggestion buttons would hide the field that they belong to. */

@@ -2,11 +2,12 @@
 
 import { useQuery } from '@tanstack/react-query';
 import type { components } from '../api.gen';
+import { PAGE_SIZE } from '../api/access';
 import { call } from '../api/request';
 import type { Written } from '../api/views';
 import type { Document } from './document';
 import type { ResourceKind } from './kinds';
-import { PAGE_SIZE, POLL_MS } from './limits';
+import { POLL_MS } from './limits';
 
 export type DocumentList = components['schemas']['List'];
 type Collection = Pick<ResourceKind, 'plural'>;

@@ -23,6 +23,7 @@ import { Prose } from '../../components/prose';
 import '../pages.css';
 
 const DrainDialog = lazy(lazyChunk(() => import('./drain')));
+const FleetHosts = lazy(lazyChunk(() => import('./hosts')));
 const JoinDialog = lazy(lazyChunk(() => import('./join')));
 const RehearsalDialog = lazy(lazyChunk(() => import('./rehearsal')));
 const route = getRouteApi('/clusters/$name');
@@ -141,6 +142,13 @@ export function ClusterPageView() {
               </Panel>
             </div>
           </div>
+          {page.examined?.pod == null && (
+            <Allowed verb="read" kind="Host" location={`cluster:${name}`} fallback={null}>
+              <Suspense fallback={null}>
+                <FleetHosts key={name} cluster={name} />
+              </Suspense>
+            </Allowed>
+          )}
           <Panel
             title="Services"
             note={`${page.servicesOmitted > 0 ? `${page.servicesOmitted} more not shown, ` : ''}rates over the last ${age(page.overMs)}`}

@@ -13,6 +13,7 @@ import { Prose } from '../../components/prose';
 import { PageHeader } from '../../components/shell/shell';
 import { clock } from '../../format';
 import { ChangeDialog } from '../dialogs/change-dialog';
+import { RevokeDialog } from '../dialogs/revoke-dialog';
 import { type Document, definingCluster, desiredState, locationOf } from '../document';
 import {
   DELETION_PROTECTION,
@@ -54,6 +55,10 @@ function ObjectView(props: { kind: ResourceKind; namespace?: string; name: strin
     refetchInterval: act === 'edit' || deleted ? false : POLL_MS,
     gcTime: 0,
   });
+  const closeDialog = (isWritten: boolean) =>
+    isWritten
+      ? void navigate({ to: '/resources/$kind', params: { kind: kind.name }, search: {} })
+      : setDeleted(undefined);
   const title = namespace ? `${namespace}/${name}` : name;
   const isEditing = act === 'edit' && data && kind.isWritable && !definingCluster(data);
   return (
@@ -89,17 +94,12 @@ function ObjectView(props: { kind: ResourceKind; namespace?: string; name: strin
           <EditPage kind={kind} initial={data} isNew={false} />
         </Allowed>
       )}
-      {deleted && (
-        <ChangeDialog
-          kind={kind}
-          change={{ before: deleted }}
-          onClose={(isWritten) =>
-            isWritten
-              ? void navigate({ to: '/resources/$kind', params: { kind: kind.name }, search: {} })
-              : setDeleted(undefined)
-          }
-        />
-      )}
+      {deleted &&
+        (kind.isWritable ? (
+          <ChangeDialog kind={kind} change={{ before: deleted }} onClose={closeDialog} />
+        ) : (
+          <RevokeDialog document={deleted} onClose={closeDialog} />
+        ))}
     </>
   );
 }
@@ -122,7 +122,7 @@ function Actions(props: {
       {kind.isDeletable && !isProtected(document) && (
         <Allowed verb="delete" {...where} fallback={null}>
           <Button variant="default" onClick={onDelete}>
-            Delete…
+            {kind.isWritable ? 'Delete…' : 'Revoke…'}
           </Button>
         </Allowed>
       )}
