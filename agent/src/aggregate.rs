@@ -15,8 +15,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use rialto_control::state::check_reported_service;
-use rialto_types::id::{ClusterName, InstanceId, ServiceName};
-use rialto_types::local::{EndpointHealth, LocalEndpoint, LocalTable};
+use rialto_types::id::{ClusterName, InstanceId, ServiceName, ZoneName};
+use rialto_types::local::{EndpointHealth, LocalEndpoint, LocalTable, ZoneTable};
 use rialto_types::report::{ClusterReport, HealthSummary, ReportedService};
 use rialto_types::resource::cluster::GatewayAddress;
 use rialto_types::snapshot::HeadlessEndpoint;
@@ -93,6 +93,7 @@ impl Aggregator {
             tls: Arc::default(),
             fleet: Default::default(),
             unidentified: Default::default(),
+            zones: Default::default(),
         });
         Self {
             epoch,
@@ -173,6 +174,7 @@ impl Aggregator {
                 || table.fleet != self.table.fleet
                 || table.unidentified != self.table.unidentified
                 || table.usage != self.table.usage
+                || table.zones != self.table.zones
                 || table.tls != self.table.tls,
             report: self.report.revision == 0 || report != *self.report.report,
             summaries: summaries != self.summaries,
@@ -258,6 +260,9 @@ impl Aggregator {
     ) -> LocalTable {
         let services =
             compiled.iter().map(|(name, compiled)| (name.clone(), compiled.endpoints.clone()));
+        let zones = self.gateways.keys().filter_map(|id| Some((id.clone(), self.zone_of(id)?)));
+        let others = registry.other_gateways.iter();
+        let zones = others.filter_map(|it| Some((it.id.clone(), it.zone.clone()?))).chain(zones);
         LocalTable {
             cluster: self.table.cluster.clone(),
             epoch: self.epoch,
@@ -266,6 +271,7 @@ impl Aggregator {
             callers: registry.callers.clone(),
             fleet: registry.fleet.clone(),
             tls: registry.tls.clone(),
+            zones: Arc::new(ZoneTable { gateways: zones.collect(), ..registry.zones.clone() }),
             usage: self.usage_by_service(compiled),
             unidentified: registry.unidentified.clone(),
         }
@@ -310,6 +316,12 @@ impl Aggregator {
         usage
     }
 
+    /// A gateway's configured zone, or else that of its node.
+    fn zone_of(&self, gateway: &InstanceId) -> Option<ZoneName> {
+        let of_node = || self.registry.as_ref()?.zones.gateways.get(gateway);
+        self.gateways.get(gateway)?.zone.as_ref().or_else(of_node).cloned()
+    }
+
     fn next_report(
         &self,
         registry: &Registry,
@@ -320,7 +332,12 @@ impl Aggregator {
         // Do not report a gateway whose address is still unknown.
         let gateway = |(id, stated): (&InstanceId, &Advertised)| {
             let address = stated.address.or_else(|| registry.gateways.get(id).copied())?;
-            Some(GatewayAddress { id: id.clone(), address, tcp: stated.tcp })
+            Some(GatewayAddress {
+                id: id.clone(),
+                address,
+                tcp: stated.tcp,
+                zone: self.zone_of(id),
+            })
         };
         ClusterReport {
             cluster: self.table.cluster.clone(),
@@ -392,7 +409,13 @@ fn health_summaries(compiled: &BTreeMap<ServiceName, CompiledLocalService>) -> V
         for port in &source.ports {
             let service = name.clone();
             let port = port.number;
-            summaries.push(HealthSummary { service, port, healthy, total });
+            summaries.push(HealthSummary {
+                service,
+                port,
+                healthy,
+                total,
+                utilization_percent: None,
+            });
         }
     }
     summaries

@@ -306,7 +306,8 @@ impl Drop for GatewayRegistration {
     fn drop(&mut self) {
         // `drop` cannot await, and the channel may be full.
         let events = self.events.clone();
-        let gone = FeedEvent::GatewayDisconnected { id: self.id.clone(), stated: self.stated };
+        let gone =
+            FeedEvent::GatewayDisconnected { id: self.id.clone(), stated: self.stated.clone() };
         self.streams.spawn(async move {
             if events.send(gone).await.is_err() {
                 tracing::debug!("the agent is stopping");
@@ -448,7 +449,7 @@ impl TableSubscriber {
     }
 
     async fn register(&mut self, stated: Advertised) -> Result<(), &'static str> {
-        let event = FeedEvent::GatewayConnected { id: self.id.clone(), stated };
+        let event = FeedEvent::GatewayConnected { id: self.id.clone(), stated: stated.clone() };
         self.feed.events.send(event).await.map_err(|_| "the agent is stopping")?;
         let id = self.id.clone();
         let events = self.feed.events.clone();
@@ -472,12 +473,14 @@ fn parse_advertised(hello: &LocalHello) -> Result<Advertised, Undialable> {
         Err(_) if text.is_empty() => Ok(None),
         Ok(_) | Err(_) => Err(Undialable { text: text.into(), setting }),
     };
+    let zone = hello.zone.parse().ok();
     if hello.advertise.parse() == Ok(GatewayAddress::OUTBOUND_ONLY) {
-        return Ok(Advertised { address: Some(GatewayAddress::OUTBOUND_ONLY), tcp: None });
+        return Ok(Advertised { address: Some(GatewayAddress::OUTBOUND_ONLY), tcp: None, zone });
     }
     Ok(Advertised {
         address: address(&hello.advertise, "tunnel.advertise")?,
         tcp: address(&hello.advertise_tcp, "tunnel.advertiseTcp")?,
+        zone,
     })
 }
 

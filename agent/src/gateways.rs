@@ -8,18 +8,20 @@ use std::net::SocketAddr;
 use std::time::Instant;
 
 use crate::limits;
-use rialto_types::id::InstanceId;
+use rialto_types::id::{InstanceId, ZoneName};
 use rialto_types::resource::cluster::GatewayAddress;
 use serde::{Deserialize, Serialize};
 
 /// The addresses that a gateway advertises to other clusters.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "StoredAddress", into = "StoredAddress")]
 pub struct Advertised {
     /// `None` if the platform assigns the address.
     pub address: Option<SocketAddr>,
     /// `None` if the address and port number are the same over TCP.
     pub tcp: Option<SocketAddr>,
+    /// Unset once it disconnects, because the other gateways must then serve its zone.
+    pub zone: Option<ZoneName>,
 }
 
 /// The on-disk form. Every release can read the plain address.
@@ -33,14 +35,14 @@ enum StoredAddress {
 impl From<StoredAddress> for Advertised {
     fn from(stored: StoredAddress) -> Self {
         match stored {
-            StoredAddress::Address(address) => Self { address, tcp: None },
-            StoredAddress::Both { address, tcp } => Self { address, tcp },
+            StoredAddress::Address(address) => Self { address, tcp: None, zone: None },
+            StoredAddress::Both { address, tcp } => Self { address, tcp, zone: None },
         }
     }
 }
 
 impl From<Advertised> for StoredAddress {
-    fn from(Advertised { address, tcp }: Advertised) -> Self {
+    fn from(Advertised { address, tcp, .. }: Advertised) -> Self {
         if tcp.is_some() { Self::Both { address, tcp } } else { Self::Address(address) }
     }
 }
@@ -83,7 +85,7 @@ impl GatewayTracker {
             return false;
         }
         let known = self.known.entry(id).or_default();
-        known.advertised = advertised;
+        known.advertised = advertised.clone();
         known.streams.push(advertised);
         known.forget_at = None;
         self.forget_renamed();
@@ -108,8 +110,11 @@ impl GatewayTracker {
             known.streams.remove(at);
         }
         match known.streams.last() {
-            Some(newest) => known.advertised = *newest,
-            None => known.forget_at = Some(now + limits::GATEWAY_RETENTION),
+            Some(newest) => known.advertised = newest.clone(),
+            None => {
+                known.advertised.zone = None;
+                known.forget_at = Some(now + limits::GATEWAY_RETENTION);
+            }
         }
         self.forget_renamed();
     }
@@ -130,7 +135,7 @@ impl GatewayTracker {
     }
 
     pub fn advertised(&self) -> BTreeMap<InstanceId, Advertised> {
-        self.known.iter().map(|(id, known)| (id.clone(), known.advertised)).collect()
+        self.known.iter().map(|(id, known)| (id.clone(), known.advertised.clone())).collect()
     }
 }
 

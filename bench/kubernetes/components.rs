@@ -162,6 +162,7 @@ impl Federation {
             callers: Default::default(),
             usage: Default::default(),
             unidentified: Default::default(),
+            zones: Default::default(),
         };
         let (sender, tables) = watch::channel(Arc::new(empty));
         // Start without a cache, so that the benchmark waits for each agent's table.
@@ -173,6 +174,7 @@ impl Federation {
             dir: kept.path().to_owned(),
             advertise: Some("192.0.2.1:7000".parse()?),
             advertise_tcp: None,
+            zone: None,
         };
         let following = async move {
             let receiver = Arc::new(Gateway(sender));

@@ -133,6 +133,7 @@ impl Cluster {
             port: 80,
             healthy: *total,
             total: *total,
+            utilization_percent: None,
         };
         self.services.iter().map(summary).collect()
     }

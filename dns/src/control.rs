@@ -207,6 +207,7 @@ async fn run_subscriptions(
         data_dir: config.data_folder.clone(),
         advertise: None,
         advertise_tcp: None,
+        zone: None,
         snapshot_status: control.snapshot_state.clone(),
         agent_connected: control.agent_connected.clone(),
     };

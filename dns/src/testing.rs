@@ -94,6 +94,8 @@ pub(crate) fn snapshot() -> Snapshot {
             policy: None,
             order: vec![east.clone()],
             overprovisioning_percent: 140,
+            cheapest: false,
+            boundaries: Vec::new(),
         },
         stateful: Default::default(),
     };

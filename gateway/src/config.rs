@@ -8,7 +8,7 @@ use std::time::Duration;
 use rialto_routing::trace::SampleRate;
 use rialto_transport::memory::MEMORY_BUDGET_BYTES_MIN;
 use rialto_types::duration;
-use rialto_types::id::InstanceId;
+use rialto_types::id::{InstanceId, ZoneName};
 use rialto_types::resource::cluster::GatewayAddress;
 use rialto_wire::caller_tls::CallerTlsConfig;
 use rialto_wire::enroll::{AgentService, BootstrapSource, NoAgent};
@@ -31,6 +31,12 @@ pub use rialto_gateway_http::config::{Http1Config, Http2Config, HttpConfig, Inva
 pub struct Config {
     /// This gateway's name, unique within its cluster. Can also be set with `--id` or `RIALTO_ID`.
     pub id: Option<InstanceId>,
+    /// The availability zone of this machine. In Kubernetes, the agent finds that of the node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub zone: Option<ZoneName>,
+    /// Only an edge's configuration has it.
+    #[serde(skip)]
+    pub replica_zones: Vec<ZoneName>,
     /// Directory for the certificate and the last good snapshot and local table.
     pub data_folder: PathBuf,
     /// The agent's Unix socket, from which the gateway gets its first certificate.
@@ -196,6 +202,8 @@ pub enum Error {
     NoAddresses,
     #[error("handshakeTimeMax must be longer than 0s and at most 1h")]
     HandshakeTime,
+    #[error("`replicaZones` lacks this edge; set `zone`, and list that zone too")]
+    ReplicaZones,
 }
 
 impl Config {

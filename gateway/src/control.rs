@@ -18,7 +18,7 @@ use futures::FutureExt;
 use futures::future::LocalBoxFuture;
 use prometheus_client::registry::Registry;
 use rialto_gateway_tunnel::quic;
-use rialto_routing::health::shared_addresses;
+use rialto_routing::health::{GatewayZones, shared_addresses};
 use rialto_routing::runtime::Runtime;
 use rialto_types::api::{ExplainRequest, Explanation};
 use rialto_types::edge::{EdgeExplainRequest, EdgeExplanation, EdgeTable};
@@ -147,6 +147,7 @@ impl Gateway {
         let setup = WorkerOptions {
             sends_early_data: config.tunnel.early_data,
             group: WorkerGroup::default(),
+            zones: GatewayZones::new(config.zone.as_ref(), config.replica_zones.iter()),
             gateway: id.clone(),
             identity: identity.clone(),
             tunnel,
@@ -174,6 +175,7 @@ impl Gateway {
             data_dir: config.data_folder.clone(),
             advertise: config.advertise_address().filter(|_| control.edge.is_none()),
             advertise_tcp: config.tunnel.advertise_tcp,
+            zone: config.zone.clone(),
             snapshot_status: control.snapshot_state.clone(),
             agent_connected: control.agent_connected.clone(),
         };

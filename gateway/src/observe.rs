@@ -102,10 +102,15 @@ impl Observer<'_> {
         self.timing.is_client_at_fault.set(false);
         self.endpoint_load.inspect(|load| load.record_response(now));
         match self.limit_sample {
-            Some(sample) if status >= 500 => sample.record_failure(now),
+            Some(sample) if status >= 500 || status == 429 => sample.record_failure(now),
             Some(sample) => sample.record_response(now),
             None => {}
         }
+    }
+
+    /// Set if the load balancer wants the endpoint's load report.
+    pub(crate) fn report_reader(&self) -> Option<&LoadGuard> {
+        self.endpoint_load.filter(|load| load.reads_reports())
     }
 
     pub(crate) fn on_client_wait(&self) {
@@ -277,6 +282,11 @@ impl FlowInfo {
 
     pub(crate) fn has_fallen_back(&self) -> bool {
         self.fallback.is_some()
+    }
+
+    /// The services that have had the call: the one dialled, its fallback, and the backend.
+    pub(crate) fn services(&self) -> impl Iterator<Item = &ServiceName> {
+        [&self.service].into_iter().chain(&self.fallback).chain(&self.backend)
     }
 
     /// The service whose routes and policies apply.

@@ -9,7 +9,8 @@ use rialto_gateway_io::scratch::ScratchBuffer;
 use rialto_gateway_relay::machine::MachineTls;
 use rialto_gateway_relay::reset::ConnectionSet;
 use rialto_gateway_tunnel::pool::{PeerId, TunnelPool};
-use rialto_types::id::{InstanceId, ServiceName};
+use rialto_routing::choose::boundary;
+use rialto_types::id::{ClusterName, InstanceId, ServiceName};
 use rialto_wire::identity::Identity;
 
 use crate::access_log::AccessLog;
@@ -98,6 +99,24 @@ impl WorkerState {
             self.update_peers();
         }
         call
+    }
+
+    /// Why calls to these services may not use the tunnel to `peer`, if its relay is not allowed.
+    pub(crate) fn forbidden_relay<'s>(
+        &self,
+        tables: &Tables,
+        services: impl IntoIterator<Item = &'s ServiceName>,
+        peer: &PeerId,
+    ) -> Option<String> {
+        let relays = Some(self.pool.relays_to(peer)).filter(|it| !it.is_empty())?;
+        let Tables { snapshot, local, .. } = tables;
+        services.into_iter().flat_map(|it| boundary::of(snapshot, it)).find_map(|it| {
+            let is_outside = |relay: &&ClusterName| {
+                boundary::crossed(snapshot, [it], (&local.cluster, relay)).is_some()
+            };
+            let relay = relays.iter().find(is_outside)?;
+            Some(format!("the tunnel to {peer} passes the relay `{relay}`, but {it}"))
+        })
     }
 
     /// Opens and closes tunnels according to the demand.

@@ -20,7 +20,9 @@ use rialto_gateway_io::task_pool::TaskPool;
 use rialto_gateway_tunnel::pool::{Authenticate, IdentityError, PeerId, PoolEvent, TunnelPool};
 use rialto_gateway_tunnel::quic::{BindError, TunnelTls};
 use rialto_gateway_tunnel::{ConnectionId, ConnectionLost, ConnectionStats, TunnelEndpoint};
-use rialto_routing::health::{EndpointRef, HealthEvent, HealthNotice, PathStats, PeerRef};
+use rialto_routing::health::{
+    EndpointRef, GatewayZones, HealthEvent, HealthNotice, PathStats, PeerRef,
+};
 use rialto_types::error::Chain;
 use rialto_types::id::{InstanceId, Role, SpiffeId};
 use rialto_wire::identity::{self, ExpectedPeer, Identity};
@@ -64,6 +66,8 @@ pub(crate) struct Worker {
     pub(crate) http: Rc<HttpContext>,
     group: WorkerGroup,
     gateway: InstanceId,
+    /// From the configuration; used unless the agent knows more.
+    zones: GatewayZones,
     identity: Identity,
     capture: CaptureMode,
     caller_tls: Option<Arc<CallerTls>>,
@@ -135,6 +139,7 @@ impl Worker {
                 capture,
                 frontend,
                 caller_tls: options.caller_tls,
+                zones: options.zones,
                 listeners: RefCell::new(listeners),
                 streams: TaskPool::new(limits::TASKS_IDLE_MAX),
                 clients: TaskPool::new(limits::CLIENT_TASKS_IDLE_MAX),

@@ -22,7 +22,14 @@ pub async fn services_changed(
 ) -> Result<(), watch::error::RecvError> {
     let differs = |new: &Snapshot| {
         used.is_none_or(|old| {
-            old.services != new.services || old.imports != new.imports || old.names != new.names
+            old.services != new.services
+                || old.imports != new.imports
+                || old.names != new.names
+                || new
+                    .traffic
+                    .diff_since(&old.traffic)
+                    .iter()
+                    .any(|it| old.asks_for_zones(it.key) != new.asks_for_zones(it.key))
         })
     };
     snapshots.wait_for(|it| it.as_deref().is_some_and(differs)).await.map(drop)

@@ -10,7 +10,7 @@ use std::time::Duration;
 use rialto_types::backend_tls::{EndpointTls, TlsTable};
 use rialto_types::edge::CertificateFiles;
 use rialto_types::id::{InstanceId, Namespace, ResourceName, ServiceName, ZoneName};
-use rialto_types::local::{FleetAccess, LocalCaller, UnidentifiedCallers};
+use rialto_types::local::{FleetAccess, LocalCaller, UnidentifiedCallers, ZoneTable};
 use rialto_types::report::{ReportedExport, VirtualIps};
 use rialto_types::resource::cluster::GatewayAddress;
 use rialto_types::resource::service::{AppProtocol, ServiceOrigin, ServicePort};
@@ -48,6 +48,8 @@ pub struct Registry {
     pub unidentified: UnidentifiedCallers,
     /// Platform-assigned addresses of gateways that advertise none.
     pub gateways: BTreeMap<InstanceId, SocketAddr>,
+    /// What the platform knows of zones. `gateways` may include Rialto's other pods.
+    pub zones: ZoneTable,
     /// The virtual IPs that the platform assigned; `None` if it assigns none.
     pub virtual_ips: Option<VirtualIps>,
     /// Objects that cannot be read and are left out, each with the reason.

@@ -83,7 +83,8 @@ fn run(
             let parse = |text: &&str| {
                 let (id, address) = text.split_once('=').expect("ID=ADDRESS");
                 let mut addresses = address.split(',').map(|it| it.parse().expect("an address"));
-                let stated = Advertised { address: addresses.next(), tcp: addresses.next() };
+                let stated =
+                    Advertised { address: addresses.next(), tcp: addresses.next(), zone: None };
                 (id.parse().expect("an id"), stated)
             };
             fold.handle_gateways(gateways.iter().map(parse).collect::<BTreeMap<_, _>>());
@@ -179,6 +180,8 @@ fn service() -> impl Strategy<Value = RegistryService> {
             hostname: None,
             ports: BTreeMap::from([(80, 8_080)]),
             udp_ports: BTreeMap::new(),
+            zone: None,
+            weight: None,
         };
         let protocol = rialto_types::resource::service::AppProtocol::Tcp;
         RegistryService {

@@ -309,6 +309,7 @@ async fn a_fleet_joins_reports_and_feeds_its_gateways() {
         dir: folder.join("gateway"),
         advertise: Some("192.0.2.1:7000".parse().expect("an address")),
         advertise_tcp: Some("192.0.2.1:443".parse().expect("an address")),
+        zone: None,
     };
     let connected = watch::Sender::default();
     let gateway = tokio::spawn(subscribe::watch_table(table, None, sink.clone(), connected));
@@ -381,6 +382,7 @@ async fn an_edge_enrols_and_gets_its_listeners_but_no_callers() {
         dir: folder.join("edge"),
         advertise: None,
         advertise_tcp: None,
+        zone: None,
     };
     let sink = Arc::new(RecordingHandler::default());
     let connected = watch::Sender::default();

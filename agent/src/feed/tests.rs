@@ -105,6 +105,7 @@ fn table(revision: u64, endpoints: u8) -> Arc<LocalTable> {
         callers: Arc::default(),
         usage: Default::default(),
         unidentified: Default::default(),
+        zones: Default::default(),
     })
 }
 

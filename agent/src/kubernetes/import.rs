@@ -48,6 +48,8 @@ struct DerivedService {
     selector: BTreeMap<String, String>,
     /// By protocol and number: name and target.
     ports: BTreeMap<(PortProtocol, u16), (Option<String>, u16)>,
+    /// Whether callers reach a gateway in their own zone, if it has one.
+    prefers_zone: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -76,7 +78,9 @@ fn desired_services(
         let tcp = entry.ports.iter().map(|it| (PortProtocol::Tcp, it.port, &it.name));
         let udp = entry.udp_ports.iter().map(|it| (PortProtocol::Udp, it.port, &it.name));
         let ports: BTreeMap<_, _> = tcp.chain(udp).filter_map(port).collect();
-        let derived = DerivedService { service: key, selector: selector.clone(), ports };
+        let prefers_zone = snapshot.asks_for_zones(&entry.name);
+        let derived =
+            DerivedService { service: key, selector: selector.clone(), ports, prefers_zone };
         (!derived.ports.is_empty()).then(|| (object_name(&derived.service), derived))
     };
     let mut desired = BTreeMap::new();
@@ -144,6 +148,10 @@ fn manifest(
         "selector": derived.selector,
         "ports": ports.collect::<Vec<_>>(),
     });
+    if derived.prefers_zone {
+        // Kubernetes before 1.34 rejects the newer name, `PreferSameZone`.
+        spec["trafficDistribution"] = json!("PreferClose");
+    }
     if let Some(first) = addresses.first() {
         spec["clusterIP"] = json!(first);
         spec["clusterIPs"] = json!(addresses);
@@ -185,6 +193,7 @@ struct LiveServiceSpec {
     selector: BTreeMap<String, String>,
     #[serde(default)]
     ports: Vec<LiveServicePort>,
+    traffic_distribution: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -210,7 +219,12 @@ impl LiveService {
             Some(((port.protocol, port.port), (port.name.clone(), target)))
         };
         let ports: Option<BTreeMap<_, _>> = self.spec.ports.iter().map(port).collect();
-        Some(DerivedService { service, selector: self.spec.selector.clone(), ports: ports? })
+        Some(DerivedService {
+            service,
+            selector: self.spec.selector.clone(),
+            ports: ports?,
+            prefers_zone: self.spec.traffic_distribution.is_some(),
+        })
     }
 }
 

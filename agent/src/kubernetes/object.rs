@@ -334,6 +334,9 @@ pub struct SliceLabels {
     /// Whether the agent added the slice to lead to the gateways.
     #[serde(rename = "rialto.dev/cluster-local", deserialize_with = "is_present")]
     pub is_cluster_local: bool,
+    /// Whether its Service is that of a Gateway. A slice has its Service's labels.
+    #[serde(rename = "gateway.networking.k8s.io/gateway-name", deserialize_with = "is_present")]
+    pub is_edge: bool,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
@@ -344,6 +347,19 @@ pub struct SliceEndpoint {
     pub conditions: SliceConditions,
     #[serde(rename = "nodeName")]
     pub node_name: Option<Box<str>>,
+    /// That of the pod's node.
+    pub zone: Option<Box<str>>,
+    /// Whether kube-proxy prefers it for callers in its zone.
+    #[serde(rename = "hints", deserialize_with = "is_present")]
+    pub has_hints: bool,
+    #[serde(rename = "targetRef")]
+    pub pod: Option<PodName>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[serde(default)]
+pub struct PodName {
+    pub name: Box<str>,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]

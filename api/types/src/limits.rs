@@ -92,6 +92,14 @@ pub const API_TOKEN_TTL_DEFAULT: Duration = Duration::from_secs(30 * 86_400);
 pub const API_TOKEN_TTL_MAX: Duration = Duration::from_secs(366 * 86_400);
 /// Envoy's overprovisioning factor of 1.4: spill starts below 72 % healthy.
 pub const OVERPROVISIONING_PERCENT_DEFAULT: u32 = 140;
+/// The utilization above which a cluster passes requests on. Queues grow quickly beyond it.
+pub const SPILLOVER_PERCENT_DEFAULT: u32 = 80;
+/// The price of a GiB: enough for any currency.
+pub const PRICE_MAX: f64 = 1e6;
+/// Regions in one cluster's price list; the largest cloud has about 70.
+pub const PRICED_REGIONS_MAX: usize = 128;
+/// Bytes of a region's name in a price list, as in a Kubernetes label.
+pub const REGION_BYTES_MAX: usize = 63;
 /// Consecutive 5xx responses that eject an endpoint by default (Envoy's `consecutive_5xx`).
 pub const OUTLIER_ERRORS_DEFAULT: u32 = 5;
 /// Consecutive refused, reset or timed-out connections that eject an endpoint. Lower, because a

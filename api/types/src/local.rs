@@ -11,7 +11,9 @@ use serde::{Deserialize, Serialize};
 use crate::backend_tls::TlsTable;
 use crate::edge::is_default;
 use crate::format::Format;
-use crate::id::{AccountName, ClusterName, Namespace, ResourceName, ServiceName, ZoneName};
+use crate::id::{
+    AccountName, ClusterName, InstanceId, Namespace, ResourceName, ServiceName, ZoneName,
+};
 use crate::resource::service::Transport;
 use crate::usage::EndpointUsage;
 
@@ -37,6 +39,8 @@ pub struct LocalTable {
     #[serde(default, skip_serializing_if = "is_default")]
     pub tls: Arc<TlsTable>,
     #[serde(default, skip_serializing_if = "is_default")]
+    pub zones: Arc<ZoneTable>,
+    #[serde(default, skip_serializing_if = "is_default")]
     pub fleet: Arc<FleetAccess>,
     #[serde(default, skip_serializing_if = "is_default")]
     pub unidentified: UnidentifiedCallers,
@@ -50,6 +54,18 @@ pub struct UnidentifiedCallers {
     pub pending: Arc<BTreeSet<LocalCaller>>,
     /// The addresses that pods on the host network share. They never get an identity.
     pub nodes: Arc<BTreeSet<IpAddr>>,
+}
+
+/// What zone-aware load balancing needs besides the zones of endpoints.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+pub struct ZoneTable {
+    /// The cluster's running gateways.
+    pub gateways: BTreeMap<InstanceId, ZoneName>,
+    /// The ready pods of each edge in Kubernetes, by its Service.
+    pub edges: BTreeMap<ServiceName, BTreeMap<InstanceId, ZoneName>>,
+    /// The Services whose `trafficDistribution` prefers the caller's zone.
+    pub same_zone: BTreeSet<ServiceName>,
 }
 
 /// The delta between two tables of the same epoch.
@@ -73,6 +89,8 @@ pub struct LocalChange {
     pub pending: Option<Arc<BTreeSet<LocalCaller>>>,
     #[serde(default, skip_serializing_if = "is_default")]
     pub nodes: Option<Arc<BTreeSet<IpAddr>>>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub zones: Option<Arc<ZoneTable>>,
 }
 
 impl LocalTable {
@@ -112,11 +130,12 @@ impl LocalTable {
     }
 
     fn has_placement(&self) -> bool {
-        self.services.values().any(|all| all.iter().any(LocalEndpoint::has_placement))
+        !is_default(&self.zones)
+            || self.services.values().any(|all| all.iter().any(LocalEndpoint::has_placement))
     }
 
     fn without_placement(&self) -> Self {
-        let mut table = self.clone();
+        let mut table = Self { zones: Arc::default(), ..self.clone() };
         let placed =
             table.services.values_mut().filter(|all| all.iter().any(LocalEndpoint::has_placement));
         for endpoint in placed.flat_map(Arc::make_mut) {
@@ -175,6 +194,7 @@ impl LocalChange {
             fleet: (before.fleet != after.fleet).then(|| after.fleet.clone()),
             pending: (old.pending != new.pending).then(|| new.pending.clone()),
             nodes: (old.nodes != new.nodes).then(|| new.nodes.clone()),
+            zones: (before.zones != after.zones).then(|| after.zones.clone()),
         }
     }
 
@@ -190,6 +210,7 @@ impl LocalChange {
         after.fleet = self.fleet.unwrap_or(after.fleet);
         after.unidentified.pending = self.pending.unwrap_or(after.unidentified.pending);
         after.unidentified.nodes = self.nodes.unwrap_or(after.unidentified.nodes);
+        after.zones = self.zones.unwrap_or(after.zones);
         after
     }
 }

@@ -116,6 +116,9 @@ pub struct HealthSummary {
     pub port: u16,
     pub healthy: u32,
     pub total: u32,
+    /// The mean of what the endpoints report in responses. Only between gateways, since format 9.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub utilization_percent: Option<u16>,
 }
 
 /// A port that fails its health check on every endpoint of a cluster.

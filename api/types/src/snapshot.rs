@@ -15,11 +15,11 @@ use serde::{Deserialize, Serialize};
 use crate::format::Format;
 use crate::id::{
     ClusterName, EndpointName, Hostname, NamespacePattern, PortName, ResourceName, Revision,
-    ServiceName, TrustDomain,
+    ServiceName,
 };
 use crate::local::LocalEndpoint;
 use crate::map::Map;
-use crate::resource::cluster::{GatewayAddress, ImportSettings};
+use crate::resource::cluster::ImportSettings;
 use crate::resource::direct_access::DirectAccessDenial;
 use crate::resource::import::{Conflict, ImportPort, ImportProperties, PortProtocol};
 use crate::resource::naming::HostEntry;
@@ -32,6 +32,7 @@ use crate::resource::stateful::StatefulEntry;
 
 mod access;
 mod addresses;
+mod clusters;
 mod exposure;
 mod limit;
 mod names;
@@ -41,6 +42,7 @@ mod traffic;
 
 pub use access::{AccessGuardrails, AccessRequirements, IsolationEntry};
 pub use addresses::{AssignedAddress, AssignedAddresses};
+pub use clusters::{Boundary, ClusterEntry, FailoverEntry};
 pub use exposure::ExposureEntry;
 pub use limit::{LimitEntry, LimitKey};
 pub use names::NamesEntry;
@@ -77,23 +79,6 @@ pub enum SnapshotEntry {
     Host(HostEntry),
 }
 
-/// A peer cluster or the local one: its gateways and trust anchors.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct ClusterEntry {
-    pub name: ClusterName,
-    pub trust_domain: TrustDomain,
-    /// The CA certificates (DER, base64) that are trusted for this trust domain only.
-    pub anchors: Vec<String>,
-    pub gateways: Vec<GatewayAddress>,
-    pub drained: bool,
-    /// Whether its gateways relay between other clusters.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub relay: bool,
-    #[serde(default)]
-    pub region: Option<String>,
-}
-
 /// A service that at least one cluster exports.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -124,11 +109,15 @@ pub struct ServiceEntry {
 }
 
 impl ServiceEntry {
-    /// Converts the entry for an older reader. If failover is disabled, that reader learns of one
-    /// cluster only. It does not listen on the virtual IPs of endpoints.
+    /// Converts the entry for an older reader. If failover is disabled, one before format 8 learns
+    /// of one cluster only. It does not listen on the virtual IPs of endpoints.
     fn for_reader(&self, reader: Format) -> Self {
         let ports = self.ports.iter().cloned().filter_map(|port| port.for_reader(reader)).collect();
         let mut entry = Self { ports, ..self.clone() };
+        entry.failover.cheapest = false;
+        if reader >= Format::EIGHTH {
+            return entry;
+        }
         if let Some(pinning) = std::mem::take(&mut entry.stateful).pinning {
             let is_pinned = |cluster: &ClusterName| *cluster == pinning.cluster;
             entry.clusters.retain(|cluster, _| is_pinned(cluster));
@@ -231,16 +220,6 @@ impl HeadlessEndpoint {
     pub fn udp_target_port(&self, port: u16) -> u16 {
         self.udp_ports.get(&port).copied().unwrap_or(port)
     }
-}
-
-/// A service's failover order.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct FailoverEntry {
-    /// The FailoverPolicy in effect; `None` for the default (local first, then all others).
-    pub policy: Option<ResourceName>,
-    pub order: Vec<ClusterName>,
-    pub overprovisioning_percent: u32,
 }
 
 /// The access policies of one service.
@@ -350,9 +329,11 @@ impl SnapshotEntry {
     /// The oldest format that can represent this entry.
     pub fn format(&self) -> Format {
         match self {
-            SnapshotEntry::Cluster(entry) if entry.relay => Format::EIGHTH,
-            SnapshotEntry::Cluster(entry) => {
-                entry.gateways.iter().map(GatewayAddress::format).max().unwrap_or_default()
+            SnapshotEntry::Cluster(entry) => entry.format(),
+            SnapshotEntry::Service(ServiceEntry { failover, .. })
+                if failover.cheapest || !failover.boundaries.is_empty() =>
+            {
+                Format::NINTH
             }
             SnapshotEntry::Service(entry) if !entry.stateful.is_empty() => Format::EIGHTH,
             SnapshotEntry::Service(entry) => service::format_of(&entry.ports),
@@ -377,15 +358,9 @@ impl SnapshotEntry {
             return Some(self.clone());
         }
         match self {
-            SnapshotEntry::Cluster(entry) => {
-                let gateways = entry.gateways.iter().cloned();
-                let gateways = gateways.filter_map(|gateway| gateway.for_reader(reader)).collect();
-                Some(SnapshotEntry::Cluster(ClusterEntry {
-                    gateways,
-                    relay: false,
-                    ..entry.clone()
-                }))
-            }
+            SnapshotEntry::Cluster(entry) => Some(SnapshotEntry::Cluster(entry.for_reader(reader))),
+            // Its routes, mirrors, fallback and relays would cross the boundary.
+            SnapshotEntry::Service(entry) if !entry.failover.boundaries.is_empty() => None,
             SnapshotEntry::Service(entry) => Some(SnapshotEntry::Service(entry.for_reader(reader))),
             // Requests still reach the backends, unmodified; redirect rules reject them.
             SnapshotEntry::Route(entry) => {

@@ -241,6 +241,9 @@ pub struct Rates {
     pub error_share: f64,
     /// Payload in both directions.
     pub bytes_per_second: f64,
+    /// The part of it that callers send. Only the control plane uses it, for costs.
+    #[serde(skip)]
+    pub request_bytes_per_second: f64,
     /// HTTP latency in milliseconds, measured at the source gateway; absent without requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub p50_ms: Option<f64>,
@@ -352,6 +355,9 @@ pub struct FlowRates {
     /// Absent if only unreachable gateways carried it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rates: Option<Rates>,
+    /// What 730 hours of this payload cost by both clusters' `egressPrices`, if they are known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cost_per_month: Option<f64>,
 }
 
 /// Statistics of the link from one gateway to another.

@@ -41,8 +41,13 @@ pub(super) fn services(plan: &Plan, cluster: usize) -> anyhow::Result<Bytes> {
 /// Endpoints stay in their cluster, so the control plane gets only their numbers.
 pub(super) fn health(plan: &Plan, cluster: usize) -> anyhow::Result<Bytes> {
     let total = u32::try_from(plan.endpoints_per_export())?;
-    let summary =
-        |it| HealthSummary { service: plan::service_name(it), port: 80, healthy: total, total };
+    let summary = |it| HealthSummary {
+        service: plan::service_name(it),
+        port: 80,
+        healthy: total,
+        total,
+        utilization_percent: None,
+    };
     Ok(serde_json::to_vec(&plan.exports_of(cluster).map(summary).collect::<Vec<_>>())?.into())
 }
 

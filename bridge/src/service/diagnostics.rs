@@ -132,7 +132,10 @@ impl StatusApi for DiagnosticsService {
         let over = query.window()?;
         let window = self.subscribers.traffic.fetch_window(&self.node.store).await;
         let visibility = self.node.visibility(user);
-        Ok(run_blocking(move || visibility.window(&window).query(&query, over)).await)
+        let mut traffic =
+            run_blocking(move || visibility.window(&window).query(&query, over)).await;
+        rialto_insight::cost::add_costs(&self.node.store.copy(), &mut traffic.flows);
+        Ok(traffic)
     }
 
     async fn traffic_history(

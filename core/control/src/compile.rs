@@ -14,12 +14,14 @@ use rialto_types::error::{Code, Problem};
 use rialto_types::id::{ClusterName, ServiceName};
 use rialto_types::object::{Kind, Resource, Spec};
 use rialto_types::resource::cluster::trust_domain;
+use rialto_types::resource::policy::FailoverOrder;
 use rialto_types::snapshot::{ClusterEntry, FailoverEntry, SnapshotEntry};
 
 use crate::state::catalog::merge::Definition;
 use crate::state::{ClusterView, Reference, State};
 
 mod access;
+mod boundary;
 mod budget;
 mod bypass;
 mod external;
@@ -56,6 +58,7 @@ fn cluster_entry(cluster: &ClusterView<'_>) -> ClusterEntry {
         drained: cluster.spec.drained,
         relay: cluster.spec.relay,
         region: cluster.spec.region.clone(),
+        egress_prices: cluster.spec.egress_prices.clone(),
     }
 }
 
@@ -99,13 +102,16 @@ fn compile_failover(
             }
             let entry = FailoverEntry {
                 policy: Some(resource.metadata.name.clone()),
-                order: spec.order.clone(),
+                order: spec.order.clusters().to_vec(),
+                cheapest: spec.order == FailoverOrder::Cheapest,
+                boundaries: Vec::new(),
                 overprovisioning_percent: spec.overprovisioning_percent,
             };
             chosen = Some((entry, resource.key().to_string()));
         }
     }
-    chosen.map_or_else(default_failover, |(entry, _)| entry)
+    let entry = chosen.map_or_else(default_failover, |(entry, _)| entry);
+    FailoverEntry { boundaries: boundary::compile(state, service), ..entry }
 }
 
 /// Collects the problems that can be found in each object on its own.
@@ -114,6 +120,7 @@ fn check_objects(state: &State, problems: &mut Vec<Problem>) {
         problems::check_references(state, resource, problems);
         routes::check_weights(resource, problems);
         weights::check(state, resource, problems);
+        boundary::check(state, resource, problems);
         access::check_operations(state, resource, problems);
         traffic::check_applicable(state, resource, problems);
         overridden::check(state, resource, problems);

@@ -87,7 +87,12 @@ pub fn cluster(
         trust_domain: trust_domain(name),
         anchor_fingerprint: None,
         agent: liveness.agent_contact(name),
-        gateways: view.gateways.to_vec(),
+        gateways: view.gateways.iter().map(|it| it.without_zone()).collect(),
+        gateway_zones: view
+            .gateways
+            .iter()
+            .filter_map(|it| Some((it.id.clone(), it.zone.clone()?)))
+            .collect(),
         subscribers: liveness.subscribers_of(name).cloned().collect(),
         services: count(view.services),
         exports: count(state.export_count(name)),

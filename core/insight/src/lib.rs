@@ -13,6 +13,7 @@ pub mod access_review;
 pub mod causes;
 pub mod check;
 pub(crate) mod connectivity;
+pub mod cost;
 pub mod direct_access;
 mod limits;
 mod local_rules;

@@ -86,7 +86,7 @@ pub fn admit(
     charge: RateLimitCharge,
     now: Instant,
 ) -> Admission {
-    if let Err(rejection) = check_access(view.snapshot, call) {
+    if let Err(rejection) = check_local_access(view, call) {
         return Admission::Refused(rejection);
     }
     if transport == Transport::Udp || view.snapshot.traffic.is_empty() {
@@ -117,7 +117,7 @@ pub fn recheck(
         let text = format!("cluster `{from}` has left the federation");
         return Err(Rejection::new(Code::IdentityRefused, "bad_caller", text));
     }
-    check_access(view.snapshot, call)?;
+    check_local_access(view, call)?;
     let backend = call.operation.backend;
     let export = choose::find_export(view.snapshot, &view.local.cluster, backend, transport, port);
     export.map(drop).map_err(|refusal| Rejection::from_error(refusal, "not_exported"))
@@ -150,6 +150,22 @@ pub fn check_access(snapshot: &Snapshot, call: &Call<'_>) -> Result<(), Rejectio
     Err(rejection)
 }
 
+/// Authorizes a call to a local endpoint. The source gateway has applied the boundaries too, but
+/// its snapshot may be older.
+fn check_local_access(view: GatewayView<'_>, call: &Call<'_>) -> Result<(), Rejection> {
+    let (snapshot, own) = (view.snapshot, &view.local.cluster);
+    check_access(snapshot, call)?;
+    if snapshot.access.is_empty() {
+        return Ok(());
+    }
+    let entries = call.operation.services().filter_map(|it| crate::authorize::entry(snapshot, it));
+    let all = entries.flat_map(|entry| &entry.guardrails.boundaries);
+    choose::boundary::crossed(snapshot, all, (&call.caller.cluster, own)).map_or(Ok(()), |it| {
+        let text = format!("cluster `{own}` may not serve `{}`: {it}", call.operation.service);
+        Err(Rejection::new(Code::NoHealthyEndpoint, "boundary", text))
+    })
+}
+
 /// Evaluates the AccessPolicies in audit mode. The result is only counted and logged.
 pub fn audit_access(snapshot: &Snapshot, call: &Call<'_>) -> Option<AuditDenial> {
     let denial = audit(snapshot, call.caller, &call.operation)?;
@@ -178,7 +194,7 @@ impl QueuedRequest {
         waker: &Waker,
         now: Instant,
     ) -> Poll<Result<Permit, Rejection>> {
-        check_access(view.snapshot, call)?;
+        check_local_access(view, call)?;
         let acquired = self.slots.acquire(view, call, waker);
         if acquired.map_err(|refusal| Rejection::from_error(refusal, "breaker"))?.is_some() {
             return Poll::Pending;

@@ -23,6 +23,7 @@
 
 pub mod affinity;
 mod balancing;
+pub mod boundary;
 mod cluster;
 mod cors;
 mod endpoint;
@@ -31,11 +32,15 @@ mod filters;
 mod gateway;
 mod mirror;
 pub mod named;
+mod priority;
 mod route;
 mod session;
 pub mod shares;
+mod spillover;
 mod trace;
 mod unknown;
+mod weighted;
+mod zone;
 
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
@@ -315,6 +320,7 @@ fn choose_target<'a, T: DecisionTrace>(
         is_request: matches!(request.flow, FlowKind::Http(_)),
         port: routed.port,
         preferred: routed.cluster,
+        inherited: &parent.failover.boundaries,
         affinity,
         balancing,
         excluded: request.excluded,
@@ -403,6 +409,7 @@ pub fn choose_endpoint(
         is_request: false,
         port,
         preferred: None,
+        inherited: &[],
         affinity,
         balancing,
         excluded,
@@ -491,6 +498,11 @@ pub fn should_accept(
         return true;
     }
     let may_serve = |cluster: &ClusterName| {
+        if boundary::crossed(snapshot, &entry.failover.boundaries, (&table.cluster, cluster))
+            .is_some()
+        {
+            return false;
+        }
         if *cluster != table.cluster {
             return !health.is_dead(cluster, service, port, now);
         }

@@ -27,6 +27,8 @@ mod responsiveness;
 mod sample;
 mod shared_addresses;
 mod slow_start;
+mod utilization;
+mod zones;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -47,6 +49,7 @@ pub use check::ActiveHealthCheck;
 pub use outliers::{EndpointRef, Outliers};
 pub use peer::GatewayState;
 pub use shared_addresses::shared_addresses;
+pub use zones::GatewayZones;
 
 use outliers::{FailureEffect, OutliersByService};
 use peer::PeerCluster;
@@ -57,6 +60,8 @@ use slow_start::SlowStartTracker;
 /// One gateway's view of endpoints and peers.
 #[derive(Debug, Clone, Default)]
 pub struct Health {
+    pub zones: GatewayZones,
+    pub(crate) utilizations: utilization::Utilizations,
     outliers: OutliersByService,
     peers: BTreeMap<ClusterName, PeerCluster>,
     slow_start: SlowStartTracker,
@@ -221,6 +226,7 @@ impl Health {
                 self.peer_mut(cluster).set_dead_ports(ports, now);
             }
             HealthEvent::Summaries { cluster, summaries } => {
+                self.utilizations.handle_summaries(cluster, summaries, now);
                 if self.peer_mut(cluster).update_summaries(summaries, now) {
                     self.recovered_at = Some(now);
                 }
@@ -416,8 +422,13 @@ impl Health {
                 let endpoints = table.services.get(service).map_or(&[][..], |list| &**list);
                 let HealthCounts { usable, total } =
                     self.count_endpoints(service, endpoints, transport, port, |_| false, now);
-                let service = service.clone();
-                summaries.push(HealthSummary { service, port, healthy: usable, total });
+                summaries.push(HealthSummary {
+                    service: service.clone(),
+                    port,
+                    healthy: usable,
+                    total,
+                    utilization_percent: self.utilizations.percent(service, &table.cluster),
+                });
             }
         }
         summaries

@@ -22,6 +22,7 @@ pub mod health;
 pub mod imports;
 pub mod jwt;
 pub mod limits;
+pub mod load_report;
 pub mod normalize;
 pub mod oidc;
 pub mod outcome;

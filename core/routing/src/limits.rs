@@ -92,6 +92,25 @@ pub(crate) const LATENCY_DECAY_TIME: Duration = Duration::from_secs(10);
 /// The latency assumed for an endpoint that has not responded yet: higher than nearly all real
 /// ones.
 pub(crate) const LATENCY_UNKNOWN: Duration = Duration::from_secs(1);
+/// The weight of the latest response in an endpoint's rejection rate: about eight responses count.
+pub(crate) const REJECTION_SMOOTHING: f64 = 0.125;
+/// An endpoint that rejects more than this gets at most the median weight, whatever it reports.
+pub(crate) const REJECTION_RATE_TOLERATED: f64 = 0.2;
+/// How long an endpoint must report before its weight counts, and how long that lasts (gRFC A58).
+pub(crate) const LOAD_REPORT_BLACKOUT: Duration = Duration::from_secs(10);
+pub(crate) const LOAD_REPORT_EXPIRY: Duration = Duration::from_secs(180);
+/// The factor by which a reported weight may differ from the median, so that an endpoint with a
+/// wrong report neither gets all calls nor too few to correct it.
+pub(crate) const LOAD_WEIGHT_SPREAD_MAX: f64 = 20.0;
+/// How long a reported utilization counts for spillover. Unlike a weight, it changes with traffic.
+pub(crate) const UTILIZATION_AGE_MAX: Duration = Duration::from_secs(10);
+/// The part of its error that spillover corrects each second. Reports lag by about three seconds,
+/// and a higher gain would overshoot.
+pub(crate) const SPILLOVER_GAIN: f64 = 0.15;
+/// The error, as a factor, beyond which spillover reacts no faster: 7 % a second.
+pub(crate) const SPILLOVER_ERROR_MAX: f64 = 1.6;
+/// The share of its requests that a full cluster keeps, so that its reports keep coming.
+pub(crate) const SPILLOVER_SHARE_MIN: f64 = 0.05;
 /// Endpoints of two workspaces that a finding names; they fit its text.
 pub(crate) const SHARED_ADDRESSES_SHOWN_MAX: usize = 5;
 /// Services whose spent retries a worker remembers, at 60 bytes each: more than a cluster has.
@@ -114,7 +133,7 @@ pub(crate) const SESSION_PINS_MAX: usize = 8;
 
 // runtime state
 
-/// Endpoints of one service that load balancing tells apart, at 40 bytes each. Beyond it some share
+/// Endpoints of one service that load balancing tells apart, at 96 bytes each. Beyond it some share
 /// their counters.
 pub(crate) const ENDPOINT_LOADS_MAX: usize = 1_024;
 /// Entries that are searched for an endpoint's counters.

@@ -113,6 +113,11 @@ pub fn is_client_error(status: u16, grpc_status: Option<u16>) -> bool {
     (400..500).contains(&status) || grpc_status.is_some_and(|it| it != 0 && !is_grpc_failure(it))
 }
 
+/// Whether the service responded with 429 or RESOURCE_EXHAUSTED.
+pub fn is_overloaded(status: u16, grpc_status: Option<u16>) -> bool {
+    grpc_status.map_or(status, http_status_of_grpc) == 429
+}
+
 /// The HTTP status by which a route's `retry.codes` names a gRPC status, as `google.rpc.Code` maps
 /// them.
 pub fn http_status_of_grpc(status: u16) -> u16 {

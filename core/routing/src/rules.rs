@@ -63,5 +63,11 @@ pub fn precedence(rule: &RouteRule) -> Precedence {
 
 pub fn default_failover() -> FailoverEntry {
     let overprovisioning_percent = limits::OVERPROVISIONING_PERCENT_DEFAULT;
-    FailoverEntry { policy: None, order: Vec::new(), overprovisioning_percent }
+    FailoverEntry {
+        policy: None,
+        order: Vec::new(),
+        overprovisioning_percent,
+        cheapest: false,
+        boundaries: Vec::new(),
+    }
 }

@@ -70,6 +70,7 @@ fn changes_are_visible_immediately() {
         callers: Arc::default(),
         usage: Default::default(),
         unidentified: Default::default(),
+        zones: Default::default(),
     }));
     assert_eq!(records(&mut answers, &names, &headless), Some(0));
     names.set_snapshot(Arc::new(Snapshot::from_entries(Revision::new(1, 8), [])));

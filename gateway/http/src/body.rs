@@ -10,6 +10,7 @@ use std::fmt::Write;
 
 use crate::limits;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use rialto_routing::load_report::LoadReport;
 
 use super::chunks::Chunks;
 use super::error::CodecError;
@@ -29,6 +30,8 @@ pub enum BodyOutput {
     DataOnly,
     /// Frames become HTTP/1.1 chunks, without the trailers that HTTP/1.1 forbids.
     Chunked,
+    /// Frames are encoded again, so that their trailers can change.
+    Reframed,
 }
 
 /// An incremental decoder for one message body.
@@ -47,6 +50,8 @@ pub struct BodyDecoder {
     body_bytes: u64,
     /// The sum of the sizes of the chunks so far.
     chunk_bytes: Option<u64>,
+    /// Set if a load report is to be taken out of the trailers. Empty until one is found.
+    load_report: Option<Box<LoadReport>>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -94,6 +99,7 @@ impl BodyDecoder {
             trailer_bytes_max: 0,
             grpc_status: None,
             reset_code: None,
+            load_report: None,
             extension_bytes: 0,
             body_bytes: 0,
             chunk_bytes: (framing == Framing::Chunked).then_some(0),
@@ -141,6 +147,18 @@ impl BodyDecoder {
         trailers::entries(&self.trailers)
     }
 
+    /// Keeps a load report in the trailers from the receiver. Call it before `decode`.
+    pub fn extract_load_report(&mut self) {
+        self.load_report = Some(Box::default());
+        if self.output == BodyOutput::AsReceived && matches!(self.state, BodyState::Frames(_)) {
+            self.output = BodyOutput::Reframed;
+        }
+    }
+
+    pub fn load_report(&self) -> Option<&LoadReport> {
+        self.load_report.as_deref()
+    }
+
     pub fn grpc_status(&self) -> Option<u16> {
         self.grpc_status
     }
@@ -184,7 +202,9 @@ impl BodyDecoder {
                 | BodyState::ChunkData(_)
                 | BodyState::ChunkDataCr
                 | BodyState::ChunkDataLf => match self.output {
-                    BodyOutput::AsReceived | BodyOutput::Chunked => self.decode_chunks(input)?,
+                    BodyOutput::AsReceived | BodyOutput::Chunked | BodyOutput::Reframed => {
+                        self.decode_chunks(input)?
+                    }
                     BodyOutput::DataOnly => self.decode_data(input)?,
                 },
             };
@@ -222,6 +242,10 @@ impl BodyDecoder {
                         BodyOutput::AsReceived => {}
                         BodyOutput::DataOnly => out.push(input.slice(range)),
                         BodyOutput::Chunked => push_chunk(input.slice(range), out),
+                        BodyOutput::Reframed => {
+                            out.push(frames::data_header(count));
+                            out.push(input.slice(range));
+                        }
                     }
                 }
                 FramePart::Trailers if self.trailers.len() + count > self.trailer_bytes_max => {
@@ -238,7 +262,9 @@ impl BodyDecoder {
         match self.output {
             BodyOutput::AsReceived if position == input.len() => out.push(std::mem::take(input)),
             BodyOutput::AsReceived => out.push(input.split_to(position)),
-            BodyOutput::DataOnly | BodyOutput::Chunked => input.advance(position),
+            BodyOutput::DataOnly | BodyOutput::Chunked | BodyOutput::Reframed => {
+                input.advance(position)
+            }
         }
         Ok(())
     }
@@ -250,6 +276,14 @@ impl BodyDecoder {
         trailers::check_neutral(&self.trailers)?;
         self.mark_complete();
         self.reset_code = reset_code;
+        if self.output == BodyOutput::Reframed {
+            let mut last = frames::FrameEncoder::default();
+            match reset_code {
+                Some(code) => last.push_reset(code),
+                None => last.push_end(&self.trailers),
+            }
+            std::iter::from_fn(|| last.pop()).for_each(|chunk| out.push(chunk));
+        }
         if self.output == BodyOutput::Chunked && reset_code.is_none() {
             let mut last = BytesMut::from(&b"0\r\n"[..]);
             for (name, value) in self.trailers() {
@@ -265,6 +299,9 @@ impl BodyDecoder {
 
     fn mark_complete(&mut self) {
         self.state = BodyState::Complete;
+        if let Some(report) = &mut self.load_report {
+            **report = trailers::take_load_report(&mut self.trailers);
+        }
         let status = self.trailers().find(|(name, _)| name.eq_ignore_ascii_case(b"grpc-status"));
         self.grpc_status = status.and_then(|(_, value)| parse_status(value));
     }

@@ -233,6 +233,13 @@ impl FrameEncoder {
     }
 }
 
+/// What precedes `length` bytes of data.
+pub(crate) fn data_header(length: usize) -> Bytes {
+    let mut header = BytesMut::with_capacity(HEADER_BYTES);
+    put_header(DATA, length, &mut header);
+    header.freeze()
+}
+
 fn put_header(kind: u8, length: usize, out: &mut impl BufMut) {
     out.put_u8(kind);
     out.put_u32(u32::try_from(length).expect("HTTP/2 frames and header lists are below 4 GiB"));

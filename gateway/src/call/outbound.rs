@@ -144,6 +144,13 @@ impl Outbound<'_> {
                     }
                     Err(abort) => return Err(abort),
                 },
+                CallTarget::Remote(peer)
+                    if let Some(text) =
+                        self.shared.forbidden_relay(tables, self.flow.services(), peer) =>
+                {
+                    let rejection = Rejection::new(Code::NoHealthyEndpoint, "boundary", text);
+                    Err(AttemptError::with_rejection(AttemptFailure::NotConnected, rejection))
+                }
                 CallTarget::Remote(peer) => {
                     state.admitted = None;
                     self.flow.start_peer_attempt(peer);

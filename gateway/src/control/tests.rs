@@ -164,6 +164,8 @@ async fn start(dir: &Path) -> (Running, CancellationToken) {
         caller_grace: None,
         drain_time_max: Duration::from_secs(5),
         certificate_grace: Duration::ZERO,
+        zone: None,
+        replica_zones: Vec::new(),
     };
     let starting = timeout(Duration::from_secs(30), Gateway::start(config));
     let gateway = starting.await.expect("in time").expect("starts");
@@ -224,6 +226,7 @@ fn cluster_entry(name: &ClusterName, anchors: Vec<String>) -> ClusterEntry {
         drained: false,
         relay: false,
         region: None,
+        egress_prices: Default::default(),
     }
 }
 
@@ -315,6 +318,8 @@ fn delta(east: &ClusterName, vip: Ipv4Addr) -> Delta {
                 policy: None,
                 order: Vec::new(),
                 overprovisioning_percent: limits::OVERPROVISIONING_PERCENT_DEFAULT,
+                cheapest: false,
+                boundaries: Vec::new(),
             },
             stateful: Default::default(),
         }),
@@ -347,6 +352,7 @@ fn table(cluster: ClusterName, origin: SocketAddr) -> LocalTable {
         callers: Default::default(),
         usage: Default::default(),
         unidentified: Default::default(),
+        zones: Default::default(),
     }
 }
 

@@ -10,7 +10,7 @@ use rialto_gateway_http::config::HttpConfig;
 use rialto_gateway_tunnel::TransportMode;
 use rialto_routing::trace::SampleRate;
 use rialto_types::duration;
-use rialto_types::id::{GatewayName, InstanceId};
+use rialto_types::id::{GatewayName, InstanceId, ZoneName};
 use rialto_wire::enroll::AgentService;
 use rialto_wire::otlp::OtlpCollector;
 use serde::{Deserialize, Serialize};
@@ -27,6 +27,11 @@ pub struct EdgeConfig {
     /// The Gateway that this process serves, as `NAMESPACE/NAME`.
     pub gateway: GatewayName,
     pub id: Option<InstanceId>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub zone: Option<ZoneName>,
+    /// The zone of each process that serves this Gateway, including this one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub replica_zones: Vec<ZoneName>,
     pub data_folder: PathBuf,
     pub agent_socket: Option<PathBuf>,
     pub agent: Option<AgentService>,
@@ -89,6 +94,10 @@ impl EdgeConfig {
         if handshake.is_zero() || handshake > limits::EDGE_HANDSHAKE_TIME_CONFIGURED_MAX {
             return Err(Error::HandshakeTime);
         }
+        let is_listed = self.zone.as_ref().is_some_and(|it| self.replica_zones.contains(it));
+        if !self.replica_zones.is_empty() && !is_listed {
+            return Err(Error::ReplicaZones);
+        }
         self.common().check_common()
     }
 
@@ -101,6 +110,8 @@ impl EdgeConfig {
         http.http2.streams_max = http.http2.streams_max.min(self.client_streams_max.get());
         Config {
             id: self.id.clone(),
+            zone: self.zone.clone(),
+            replica_zones: self.replica_zones.clone(),
             data_folder: self.data_folder.clone(),
             agent_socket: self.agent_socket.clone(),
             agent: self.agent.clone(),

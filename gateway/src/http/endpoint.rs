@@ -7,7 +7,8 @@ use rialto_gateway_http::head::RequestHead;
 use rialto_gateway_io::clock;
 use rialto_routing::detect::{self, UpstreamProtocol};
 use rialto_routing::health::HealthEvent;
-use rialto_routing::outcome::{Cause, Outcome};
+use rialto_routing::load_report;
+use rialto_routing::outcome::{Cause, Outcome, is_overloaded};
 use rialto_types::error::Chain;
 use rialto_types::resource::service::Transport;
 
@@ -72,7 +73,12 @@ impl<'a> EndpointCall<'a> {
         let shared = &http.shared;
         let observer = attempt.flow.observer(Some(attempt.permit.adaptive()));
         let call = call::as_call(attempt.flow, Some(policy::request_view(head)));
-        let changes = policy::response_changes(attempt.flow, options.request.changes);
+        let mut changes = policy::response_changes(attempt.flow, options.request.changes);
+        if observer.report_reader().is_some() {
+            let of_route = || Box::new(options.request.changes.cloned().unwrap_or_default());
+            let reports = [load_report::HEADER, load_report::BINARY_HEADER];
+            changes.get_or_insert_with(of_route).remove.extend(reports.map(Into::into));
+        }
         let approved = changes
             .as_deref()
             .map(|it| Box::new(RequestOptions { changes: Some(it), ..*options.request }));
@@ -108,7 +114,13 @@ impl<'a> EndpointCall<'a> {
         let is_timed = result.is_ok() && options.deadline.is_none();
         let now = if is_timed { clock::coarse() } else { clock::precise() };
         let outcome = self.outcome(result, options, now);
-        observer.on_end(outcome, now);
+        // Load balancing must not take a quick rejection for a quick response. It ejects nothing.
+        let is_rejected = match result {
+            Ok(response) => is_overloaded(response.status, response.grpc_status),
+            Err(error) => *error == ExchangeError::RetriableStatus(429),
+        };
+        let rejected = Outcome::Failed(Cause::ErrorResponse);
+        observer.on_end(outcome.map(|it| if is_rejected { rejected } else { it }), now);
         if let Some(took) = flow.timing.response_wait(now) {
             let mut health = shared.health.state.borrow_mut();
             let endpoint = self.attempt.endpoint(Transport::Tcp);

@@ -23,8 +23,10 @@ use rialto_gateway_http::head::{
 };
 use rialto_gateway_http::head_reader::HeadReader;
 use rialto_gateway_http::hop::ClientConnection;
+use rialto_gateway_io::clock;
 use rialto_gateway_io::prefetch::rarely;
 use rialto_gateway_tunnel::header::StreamRefusal;
+use rialto_routing::load_report::LoadReport;
 use rialto_routing::outcome::http_status_of_grpc;
 use rialto_types::resource::route::HeaderModifier;
 use tokio::time::Instant;
@@ -340,7 +342,7 @@ async fn download(
     progress.mark_accepted();
     let mut inbox = Chunks::default();
     let head = read_head(source, &mut inbox, client, progress, options).await?;
-    options.observer.inspect(|observer| observer.on_response(head.status()));
+    options.observer.inspect(|observer| observe_head(observer, &head));
     if head.is_upgrade() {
         progress.mark_upgraded();
     }
@@ -394,6 +396,15 @@ async fn download(
         is_denial,
         is_reusable: transfer.is_exact && is_persistent && progress.uploaded.get(),
     })
+}
+
+fn observe_head(observer: &Observer<'_>, head: &ResponseHead) {
+    observer.on_response(head.status());
+    if let Some(reader) = observer.report_reader() {
+        let headers = head.headers().iter();
+        let reports = headers.filter_map(|(_, name, value)| LoadReport::from_header(name, value));
+        reports.for_each(|report| reader.record_report(&report, clock::coarse()));
+    }
 }
 
 /// A denial closes its stream, which spares other responses the search.

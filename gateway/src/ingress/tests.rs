@@ -37,6 +37,7 @@ fn the_host_address_is_the_caller_address_that_is_local() {
             .into(),
         usage: BTreeMap::new(),
         unidentified: Default::default(),
+        zones: Default::default(),
     };
     assert_eq!(host_address(&table), None);
     std::sync::Arc::make_mut(&mut table.callers).insert(own, caller);
@@ -93,7 +94,13 @@ async fn an_import_port_accepts_pods_of_either_ip_family() {
         headless: None,
         udp_ports: Vec::new(),
         client_affinity: false,
-        failover: FailoverEntry { policy: None, order: Vec::new(), overprovisioning_percent: 140 },
+        failover: FailoverEntry {
+            policy: None,
+            order: Vec::new(),
+            overprovisioning_percent: 140,
+            cheapest: false,
+            boundaries: Vec::new(),
+        },
         stateful: Default::default(),
     };
     let mut snapshot = Snapshot::default();

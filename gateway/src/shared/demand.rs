@@ -113,8 +113,9 @@ impl DemandTracker {
         let is_needed = |name| name != own && clusters.as_ref().is_none_or(|it| it.contains(name));
         let needed = snapshot.clusters.values().filter(|entry| is_needed(&entry.name));
         let gateways = needed.flat_map(|entry| entry.gateways.iter().map(move |it| (entry, it)));
+        // A new zone must not replace the connections, as a new address does.
         gateways
-            .map(|(entry, it)| (PeerId::new(entry.name.clone(), it.id.clone()), it.clone()))
+            .map(|(entry, it)| (PeerId::new(entry.name.clone(), it.id.clone()), it.without_zone()))
             .collect()
     }
 }

@@ -11,6 +11,7 @@ use std::time::Instant;
 
 use rialto_gateway_io::notify::wait_until;
 use rialto_routing::authorize::{self, CallerInfo, pending};
+use rialto_routing::choose::boundary;
 use rialto_routing::runtime::{GatewayView, Runtime};
 use rialto_types::id::{ClusterName, ServiceName, SpiffeId};
 use rialto_types::local::LocalTable;
@@ -60,6 +61,7 @@ impl Tables {
             callers: Arc::default(),
             usage: BTreeMap::new(),
             unidentified: Default::default(),
+            zones: Default::default(),
         };
         let local = Arc::new(local);
         Self { snapshot: Arc::default(), local, runtime: Runtime::default(), frontend: None }
@@ -67,6 +69,18 @@ impl Tables {
 
     pub(crate) fn view(&self) -> GatewayView<'_> {
         GatewayView { snapshot: &self.snapshot, local: &self.local, runtime: &self.runtime }
+    }
+
+    /// The tables for passing a request to `target`, within the boundaries of `origins`.
+    pub(crate) fn confined<'s>(
+        self: &Rc<Self>,
+        origins: impl IntoIterator<Item = &'s ServiceName>,
+        target: &ServiceName,
+    ) -> Rc<Self> {
+        match boundary::inherit(&self.snapshot, &self.local.cluster, origins, target) {
+            Some(snapshot) => Rc::new(Self { snapshot: Arc::new(snapshot), ..Self::clone(self) }),
+            None => Rc::clone(self),
+        }
     }
 
     /// Whether both point to the same snapshot and local table.

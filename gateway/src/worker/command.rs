@@ -8,6 +8,7 @@ use std::{io, thread};
 use rialto_gateway_tunnel::TunnelOptions;
 use rialto_gateway_tunnel::pool::SharedConnections;
 use rialto_gateway_tunnel::quic::{BindError, WorkerSocket};
+use rialto_routing::health::GatewayZones;
 use rialto_types::id::{ClusterName, InstanceId};
 use rialto_wire::identity::Identity;
 use tokio::sync::{mpsc, oneshot};
@@ -66,6 +67,7 @@ pub(crate) enum WorkerStartError {
 pub(crate) struct WorkerOptions {
     pub(crate) group: WorkerGroup,
     pub(crate) gateway: InstanceId,
+    pub(crate) zones: GatewayZones,
     pub(crate) identity: Identity,
     pub(crate) tunnel: TunnelOptions,
     pub(crate) sends_early_data: bool,
@@ -87,6 +89,7 @@ impl WorkerOptions {
         Self {
             group,
             gateway: self.gateway.clone(),
+            zones: self.zones.clone(),
             identity: self.identity.clone(),
             tunnel: self.tunnel.for_worker(socket),
             cluster: self.cluster.clone(),

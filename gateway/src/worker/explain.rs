@@ -1,5 +1,7 @@
 //! Explains a request with what only a running worker knows.
 
+use std::collections::BTreeSet;
+
 use rialto_routing::explain;
 use rialto_routing::health::{Health, HealthEvent};
 use rialto_types::api::{ExplainRequest, ExplainStep, Explanation};
@@ -22,7 +24,16 @@ impl Worker {
 
     pub(crate) fn explain(&self, request: &ExplainRequest) -> Explanation {
         let Tables { snapshot, local, .. } = self.shared.tables.with(Tables::clone);
-        let health = self.explained_health();
+        let mut health = self.explained_health();
+        let mut forbidden = BTreeSet::new();
+        for peer in self.shared.pool.connections().iter().map(|it| &it.peer) {
+            let tables = self.shared.tables.current();
+            if let Some(text) = self.shared.forbidden_relay(&tables, [&request.service], peer) {
+                let lost = HealthEvent::PeerLost { peer: super::peer_ref(peer) };
+                health.observe(lost, std::time::Instant::now());
+                forbidden.insert(text);
+            }
+        }
         let local = self.shared.loops.without_loops(local);
         let is_expired = request.caller.as_ref().is_some_and(|it| !it.is_edge_caller())
             && matches!(self.shared.tables.caller_validity(), CallerValidity::Expired { .. });
@@ -31,6 +42,9 @@ impl Worker {
         let view = explain::LocalView { table: &local, health: &health };
         let now = (std::time::Instant::now(), identity::now());
         let mut explanation = explain::explain(&snapshot, Some(view), request, now, rand::random());
+        explanation.steps.extend(
+            forbidden.into_iter().map(|text| ExplainStep { stage: "gateway".into(), text }),
+        );
         if is_expired {
             let text = "no agent confirms identities, so a new connection has none".into();
             explanation.steps.insert(0, ExplainStep { stage: "access".into(), text });

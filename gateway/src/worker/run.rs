@@ -8,7 +8,8 @@ use std::time::Duration;
 use rialto_gateway_tunnel::pool::ConnectionReport;
 use rialto_routing::admission::rate;
 use rialto_routing::authorize::requirements;
-use rialto_routing::health::{self, HealthEvent};
+use rialto_routing::choose::boundary;
+use rialto_routing::health::{self, GatewayZones, HealthEvent};
 use rialto_routing::imports;
 use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::id::ServiceName;
@@ -63,6 +64,9 @@ impl Worker {
     pub(crate) fn apply_tables(&self, tables: Tables) {
         let before = self.shared.replace_tables(tables.clone());
         let Tables { snapshot, local, .. } = &tables;
+        let edge = tables.frontend.as_ref().map(|it| it.caller());
+        let zones = GatewayZones::from_table(&local.zones, &self.gateway, edge);
+        self.shared.health.state.borrow_mut().zones = zones.unwrap_or_else(|| self.zones.clone());
         if !(before.snapshot.traffic.is_empty() && snapshot.traffic.is_empty()) {
             self.shared.health.state.borrow_mut().handle_policies(snapshot, local);
         }
@@ -94,6 +98,7 @@ impl Worker {
         let relays = others().filter(|entry| entry.relay).map(|entry| entry.name.clone());
         let is_relay = snapshot.clusters.get(&local.cluster).is_some_and(|own| own.relay);
         self.shared.pool.set_relays(relays.collect(), is_relay);
+        self.shared.pool.avoid_relays(boundary::avoided_relays(snapshot, &local.cluster));
         self.shared.health.state.borrow_mut().handle_snapshot(snapshot);
         self.update_tunnels();
         self.reconcile_listeners();
@@ -168,6 +173,8 @@ impl Worker {
         self.shared.health.dispatch_notices();
         self.shared.telemetry.flush();
         if reset_if_due(&mut timers.summary, limits::SUMMARY_INTERVAL) {
+            let Tables { snapshot, local, .. } = &*self.shared.tables.current();
+            self.shared.health.state.borrow_mut().handle_utilization(snapshot, local, now);
             self.publish_summary();
             // A host may have been revoked while it was being dialled.
             self.reset_revoked_hosts();

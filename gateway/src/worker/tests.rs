@@ -746,6 +746,7 @@ impl World {
                 frontend,
                 http: self.http,
                 keys: Arc::clone(&keys),
+                zones: Default::default(),
             });
             let worker = worker.expect("starts");
             tasks.spawn_local(worker.clone().run(received));
@@ -777,10 +778,16 @@ impl World {
                 name: name(cluster),
                 trust_domain: trust_domain(&name(cluster)),
                 anchors: Vec::new(),
-                gateways: vec![GatewayAddress { id, address: gateway.address, tcp: None }],
+                gateways: vec![GatewayAddress {
+                    id,
+                    address: gateway.address,
+                    tcp: None,
+                    zone: None,
+                }],
                 drained: false,
                 relay: false,
                 region: None,
+                egress_prices: Default::default(),
             };
             snapshot.clusters.insert(name(cluster), entry);
         }
@@ -806,6 +813,8 @@ impl World {
                 policy: None,
                 order: self.order.clone(),
                 overprovisioning_percent: limits::OVERPROVISIONING_PERCENT_DEFAULT,
+                cheapest: false,
+                boundaries: Vec::new(),
             },
             stateful: Default::default(),
         };

@@ -119,9 +119,16 @@ impl ControlWriter {
         let PeerMessage::Summary { services } = message else {
             return write(&mut self.stream, message).await;
         };
-        let is_same = self.format >= Format::EIGHTH && self.last_summary.as_ref() == Some(services);
+        let mut services = Arc::clone(services);
+        if self.format < Format::NINTH && services.iter().any(|it| it.utilization_percent.is_some())
+        {
+            Arc::make_mut(&mut services).iter_mut().for_each(|it| it.utilization_percent = None);
+        }
+        let is_same =
+            self.format >= Format::EIGHTH && self.last_summary.as_ref() == Some(&services);
+        let message = &PeerMessage::Summary { services: Arc::clone(&services) };
         write(&mut self.stream, if is_same { &PeerMessage::SameSummary } else { message }).await?;
-        self.last_summary = Some(Arc::clone(services));
+        self.last_summary = Some(services);
         Ok(())
     }
 }

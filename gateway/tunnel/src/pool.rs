@@ -129,6 +129,8 @@ struct TunnelPoolInner {
     siblings: Option<SharedConnections>,
     /// The other clusters that may relay.
     relays: RefCell<BTreeSet<ClusterName>>,
+    /// Those of them that are used only while no other one reaches the peer.
+    avoided_relays: RefCell<BTreeSet<ClusterName>>,
     is_relay: watch::Sender<bool>,
     /// Limits the connections that this worker relays.
     relayed: Semaphore,
@@ -192,6 +194,7 @@ impl TunnelPool {
                 migrations,
                 siblings,
                 relays: RefCell::default(),
+                avoided_relays: RefCell::default(),
                 is_relay: watch::Sender::default(),
                 relayed: Semaphore::new(limits::RELAYED_CONNECTIONS_MAX),
                 upkeep_due: Notify::new(),

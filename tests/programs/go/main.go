@@ -3,6 +3,8 @@
 //	programs grpc-server ADDRESS
 //	programs grpc-client ADDRESS PLAN
 //	programs grpc-load ADDRESS CALLS
+//	programs orca-server ADDRESS SPEED
+//	programs orca-load ADDRESS RATE SECONDS
 //	programs soak-server HOST
 //	programs soak-load SECONDS SEED
 package main
@@ -27,6 +29,10 @@ func run(arguments []string) error {
 		return runPlan(arguments[1], arguments[2])
 	case len(arguments) == 3 && arguments[0] == "grpc-load":
 		return sendGRPCLoad(arguments[1], arguments[2])
+	case len(arguments) == 3 && arguments[0] == "orca-server":
+		return serveORCA(arguments[1], arguments[2])
+	case len(arguments) == 4 && arguments[0] == "orca-load":
+		return sendSteadyLoad(arguments[1], arguments[2], arguments[3])
 	case len(arguments) == 2 && arguments[0] == "soak-server":
 		return serveSoak(arguments[1])
 	case len(arguments) == 3 && arguments[0] == "soak-load":

@@ -129,6 +129,7 @@ impl ClusterFixture {
                 drained: false,
                 relay: false,
                 region: None,
+                egress_prices: Default::default(),
             })
         };
         let mut entries = vec![
@@ -155,6 +156,7 @@ impl ClusterFixture {
             callers: Default::default(),
             usage: Default::default(),
             unidentified: Default::default(),
+            zones: Default::default(),
         };
         DiskCache::new(data, "local")
             .store(&Table::from_table(&table).encode_to_vec())
@@ -194,6 +196,8 @@ impl LocalService {
                 policy: None,
                 order: Vec::new(),
                 overprovisioning_percent: limits::OVERPROVISIONING_PERCENT_DEFAULT,
+                cheapest: false,
+                boundaries: Vec::new(),
             },
             stateful: Default::default(),
         }

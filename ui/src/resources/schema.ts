@@ -125,7 +125,10 @@ export class ObjectSchema {
     }
     // Of several alternatives, the user most likely meant the one with the fewest issues.
     const results = variants.map((variant) => this.checkVariant(variant, value, path));
-    return results.sort((one, other) => one.length - other.length)[0] ?? [];
+    // An issue inside the value shows that it has that alternative's type.
+    const isOtherType = (issues: FieldIssue[]) => Number(issues[0]?.path === path);
+    results.sort((one, other) => isOtherType(one) - isOtherType(other) || one.length - other.length);
+    return results[0] ?? [];
   }
 
   private checkVariant(schema: Schema, value: unknown, path: Path): FieldIssue[] {

@@ -141,19 +141,27 @@ fn plan_slice(
     };
     let of_family = local.gateways.iter().filter(|it| family_of(it) == Some(family));
     let endpoints: Vec<SliceEndpoint> =
-        of_family.map(|it| SliceEndpoint { hostname: None, ..it.clone() }).collect();
+        of_family.map(|it| SliceEndpoint { hostname: None, pod: None, ..it.clone() }).collect();
     if live.is_some_and(|it| {
         it.endpoints.as_ref() == Some(&endpoints) && it.ports.as_ref() == Some(&ports)
     }) {
         return None;
     }
-    let endpoints =
-        endpoints.iter().map(|SliceEndpoint { addresses, conditions: it, node_name, .. }| {
-            let conditions =
-                json!({"ready": it.ready, "serving": it.serving, "terminating": it.terminating});
-            // With `externalTrafficPolicy: Local`, a node uses only the endpoints that name it.
-            json!({"addresses": addresses, "conditions": conditions, "nodeName": node_name})
-        });
+    let endpoints = endpoints.iter().map(|endpoint| {
+        let SliceEndpoint { addresses, conditions: it, node_name, zone, has_hints, .. } = endpoint;
+        let conditions =
+            json!({"ready": it.ready, "serving": it.serving, "terminating": it.terminating});
+        // With `externalTrafficPolicy: Local`, a node uses only the endpoints that name it.
+        let mut value =
+            json!({"addresses": addresses, "conditions": conditions, "nodeName": node_name});
+        if let Some(zone) = zone {
+            value["zone"] = json!(zone);
+            if *has_hints {
+                value["hints"] = json!({"forZones": [{"name": zone}]});
+            }
+        }
+        value
+    });
     let ports =
         ports.iter().map(|it| json!({"name": it.name, "port": it.port, "protocol": it.protocol}));
     let slice = format!("{}-rialto-gateways", name.name);

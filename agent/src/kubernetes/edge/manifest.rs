@@ -168,6 +168,7 @@ impl Manifests<'_> {
                 "fsGroup": USER,
                 "seccompProfile": {"type": "RuntimeDefault"},
             },
+            "affinity": self.zone_spread(),
             "topologySpreadConstraints": [{
                 "maxSkew": 1,
                 "topologyKey": "kubernetes.io/hostname",
@@ -274,6 +275,17 @@ impl Manifests<'_> {
             ("app.kubernetes.io/name", "rialto-edge"),
             ("gateway.networking.k8s.io/gateway-name", self.name.name.as_str()),
         ])
+    }
+
+    /// A spread constraint on zones would disable the one on nodes, where nodes have no zone.
+    fn zone_spread(&self) -> Value {
+        json!({"podAntiAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [{
+            "weight": 100,
+            "podAffinityTerm": {
+                "topologyKey": "topology.kubernetes.io/zone",
+                "labelSelector": {"matchLabels": self.selector()},
+            },
+        }]}})
     }
 }
 

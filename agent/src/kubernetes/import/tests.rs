@@ -26,7 +26,13 @@ fn entry(name: &str, ports: &[(u16, Option<u16>)], headless: bool) -> SnapshotEn
         headless: headless.then(Vec::new),
         udp_ports: Vec::new(),
         client_affinity: false,
-        failover: FailoverEntry { policy: None, order: Vec::new(), overprovisioning_percent: 140 },
+        failover: FailoverEntry {
+            policy: None,
+            order: Vec::new(),
+            overprovisioning_percent: 140,
+            cheapest: false,
+            boundaries: Vec::new(),
+        },
         stateful: Default::default(),
     })
 }

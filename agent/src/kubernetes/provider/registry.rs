@@ -6,7 +6,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use rialto_types::id::{InstanceId, ServiceName};
-use rialto_types::local::LocalCaller;
+use rialto_types::local::{LocalCaller, ZoneTable};
 use rialto_types::report::{ReportedExport, VirtualIps};
 use rialto_types::resource::import;
 use rialto_types::resource::service::AppProtocol;
@@ -131,6 +131,7 @@ pub(super) fn build(
     let registry = Registry {
         namespaces: Some(namespaces.collect()),
         services: services.0.clone(),
+        zones: zone_table(sources),
         callers,
         gateways: sources.services.values().filter_map(|it| gateway_address(sources, it)).collect(),
         virtual_ips: (sources.context.mode == AgentMode::Control).then(|| virtual_ips(sources)),
@@ -149,6 +150,36 @@ pub(super) fn build(
     };
     let errors: Vec<RegistryError> = exceeded.map(too_many).collect();
     if errors.is_empty() { Ok(registry) } else { Err(errors) }
+}
+
+/// The zones of gateways and edges come from their slices, so the agent needs no access to Nodes.
+fn zone_table(sources: &RegistryInputs<'_>) -> ZoneTable {
+    let mut table = ZoneTable::default();
+    for slice in sources.slices.values() {
+        let ready =
+            slice.endpoints.iter().flatten().filter(|it| it.conditions.ready != Some(false));
+        let mut pods = ready
+            .filter_map(|it| {
+                let zone = it.zone.as_ref()?.parse().ok()?;
+                Some((it.pod.as_ref()?.name.parse().ok()?, zone))
+            })
+            .peekable();
+        if slice.metadata.labels.is_edge {
+            if let Some(service) = service_of(slice).and_then(|key| service_name(&key))
+                && pods.peek().is_some()
+            {
+                table.edges.entry(service).or_default().extend(pods);
+            }
+        } else if *slice.metadata.namespace == *sources.context.namespace {
+            table.gateways.extend(pods);
+        }
+    }
+    let asking = sources.services.iter().filter(|(_, it)| {
+        import::prefers_same_zone(it.spec.traffic_distribution.as_deref())
+            && !is_import(sources, it)
+    });
+    table.same_zone.extend(asking.filter_map(|(key, _)| service_name(key)));
+    table
 }
 
 fn service_name((namespace, name): &ObjectKey) -> Option<ServiceName> {
@@ -383,7 +414,7 @@ fn collect_endpoints(
                 hostname: hostname.and_then(|hostname| hostname.parse().ok()),
                 ports: BTreeMap::new(),
                 udp_ports: BTreeMap::new(),
-                zone: None,
+                zone: endpoint.zone.as_deref().and_then(|zone| zone.parse().ok()),
                 weight: None,
             });
             endpoint.ports.extend(&targets);

@@ -93,6 +93,9 @@ pub struct Impact {
     pub moves: Vec<TrafficMove>,
     /// The load of each backend and cluster where the load or the capacity changes.
     pub loads: Vec<PredictedLoad>,
+    /// Payload between regions, or with a price, where its rate or its cost changes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub transfers: Vec<PredictedTransfer>,
     /// Today's callers that access policies would newly deny.
     pub denials: Vec<DeniedCaller>,
     /// Callers that would be newly allowed, whether or not they call today.
@@ -152,6 +155,19 @@ pub struct PredictedLoad {
     pub capacity: Option<u32>,
     /// What the cluster rejects because it is at capacity. Other clusters serve it if they can.
     pub overflow: RateChange,
+}
+
+/// The requests and responses of the affected services that one cluster sends to another.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct PredictedTransfer {
+    pub from: ClusterName,
+    pub to: ClusterName,
+    /// Payload bytes per second.
+    pub bytes_per_second: RateChange,
+    /// What 730 hours cost by the sender's `egressPrices`; absent if it has no such price.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cost_per_month: Option<RateChange>,
 }
 
 /// A caller, as the source gateways observed it.

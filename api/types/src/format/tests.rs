@@ -21,6 +21,7 @@ fn cluster(gateway: GatewayAddress) -> SnapshotEntry {
         drained: false,
         relay: false,
         region: None,
+        egress_prices: Default::default(),
     })
 }
 
@@ -193,5 +194,43 @@ fn an_older_gateway_gets_known_circuit_breaker_fields_and_no_byte_limits() {
     for (part, newest, older) in cases {
         let older = older.map(|says| entry(part, says));
         assert_eq!(entry(part, newest).for_reader(Format::SIXTH), older, "{part}");
+    }
+}
+
+#[test]
+fn an_older_reader_gets_no_zones_or_prices_but_keeps_its_relays() {
+    let SnapshotEntry::Cluster(mut entry) = cluster(gateway(FIRST)) else { panic!("a cluster") };
+    entry.relay = true;
+    let plain = SnapshotEntry::Cluster(entry.clone());
+    entry.gateways[0].zone = "a".parse().ok();
+    let zoned = SnapshotEntry::Cluster(entry.clone());
+    entry.egress_prices = serde_json::from_str(r#"{"*":0.02}"#).expect("prices");
+    for newest in [zoned, SnapshotEntry::Cluster(entry)] {
+        assert_eq!(newest.for_reader(Format::EIGHTH).as_ref(), Some(&plain));
+    }
+}
+
+#[test]
+fn an_older_reader_can_neither_call_nor_serve_a_service_with_a_boundary() {
+    use serde_json::json;
+    let entry = |json| serde_json::from_value::<SnapshotEntry>(json).expect("an entry");
+    let service = |cheapest: bool, boundaries: &serde_json::Value| {
+        entry(json!({"service": {
+            "name": "b/s", "ports": [], "clusters": {}, "virtualIps": [],
+            "stateful": {"pinning": {"cluster": "east"}},
+            "failover": {
+                "order": [], "overprovisioningPercent": 140,
+                "cheapest": cheapest, "boundaries": boundaries,
+            },
+        }}))
+    };
+    let (none, some) = (json!([]), json!([{"source": "Guardrail eu", "sameRegion": true}]));
+    assert_eq!(service(true, &none).for_reader(Format::EIGHTH), Some(service(false, &none)));
+    let guardrails = json!({"boundaries": some});
+    let access =
+        entry(json!({"access": {"service": "b/s", "policies": [], "guardrails": guardrails}}));
+    for reader in Format::older_than(Format::NINTH) {
+        assert_eq!(service(false, &some).for_reader(reader), None);
+        assert_eq!(access.for_reader(reader), access.substitute());
     }
 }

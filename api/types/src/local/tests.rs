@@ -45,6 +45,7 @@ fn table(revision: u64) -> impl Strategy<Value = LocalTable> {
         callers: Arc::new(callers.into_iter().collect()),
         usage: BTreeMap::new(),
         unidentified: Default::default(),
+        zones: Default::default(),
     })
 }
 
@@ -105,6 +106,7 @@ fn an_older_gateway_treats_callers_it_cannot_parse_as_anonymous() {
         callers: Arc::new(callers),
         usage: BTreeMap::new(),
         unidentified: Default::default(),
+        zones: Default::default(),
     });
     assert_eq!(table.clone().for_reader(Format::CURRENT), table);
     let older = table.for_reader(Format::FIRST);
@@ -122,4 +124,24 @@ fn unidentified_callers_travel_in_deltas_and_reach_no_older_reader_or_disk() {
     assert_eq!(LocalChange::between(&after, &before).apply(&after, 1), before);
     assert_eq!(after.without_usage(), before);
     assert_eq!(*Arc::new(after).for_reader(Format::EIGHTH), before);
+}
+
+#[test]
+fn an_older_gateway_gets_no_zones_or_weights() {
+    let table = |of_endpoint: &str, of_table: &str| {
+        let json = format!(
+            r#"{{"cluster": "east", "epoch": 1, "revision": 1, "callers": {{}}{of_table},
+            "services": {{"b/s": [
+                {{"address": "10.0.0.1", "ports": {{}}, "health": "healthy"{of_endpoint}}}
+            ]}}}}"#
+        );
+        Arc::new(serde_json::from_str::<LocalTable>(&json).expect("a table"))
+    };
+    let gateways = r#", "zones": {"gateways": {"g": "a"}}"#;
+    for newest in
+        [table(r#", "zone": "a""#, ""), table(r#", "weight": 2"#, ""), table("", gateways)]
+    {
+        assert_eq!(LocalChange::between(&table("", ""), &newest).apply(&table("", ""), 1), *newest);
+        assert_eq!(newest.for_reader(Format::EIGHTH), table("", ""));
+    }
 }

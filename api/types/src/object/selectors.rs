@@ -13,11 +13,12 @@ use serde_json::Value;
 use crate::resource::validate::{FieldError, invalid};
 
 /// Each list that selects callers, requests or clusters, and what its absence matches.
-const SELECTORS: [(&str, &str); 9] = [
+const SELECTORS: [(&str, &str); 10] = [
     ("from", "every caller"),
     ("identities", "every identity"),
     ("workspaces", "every workspace"),
     ("clusters", "every cluster"),
+    ("only", "every cluster"),
     ("to", "every request"),
     ("methods", "every method"),
     ("paths", "every path"),

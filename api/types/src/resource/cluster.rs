@@ -1,5 +1,6 @@
 //! Clusters, their status, and join tokens.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
@@ -11,22 +12,26 @@ use serde::{Deserialize, Serialize};
 use crate::duration;
 use crate::finding::AgentDiagnostics;
 use crate::format::Format;
-use crate::id::{ClusterName, GatewayName, InstanceId, Revision, Role, Timestamp, TrustDomain};
+use crate::id::{
+    ClusterName, GatewayName, InstanceId, Revision, Role, Timestamp, TrustDomain, ZoneName,
+};
 use crate::limits;
 use crate::resource::host::HostGrant;
 use crate::resource::spec::{Reference, References, ResourceSpec};
-use crate::resource::validate::{FieldError, invalid};
+use crate::resource::validate::{FieldError, check_count, invalid};
 
 mod imports;
+mod prices;
 mod role_fields;
 
 pub use imports::{ImportMode, ImportSettings};
+pub use prices::{EgressPrices, InvalidPrice, Price};
 
 /// A cluster or VM fleet of the federation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct ClusterSpec {
-    /// Where the cluster is. Informational, and a tie-breaker between equally preferred clusters.
+    /// Where the cluster is. Failover prefers the same region; `sameRegion` and prices refer to it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub region: Option<String>,
     /// The range that this cluster's virtual IPs are taken from. Default `246.0.0.0/16`: no known
@@ -48,6 +53,9 @@ pub struct ClusterSpec {
     pub relay: bool,
     #[serde(skip_serializing_if = "ImportSettings::is_default")]
     pub imports: ImportSettings,
+    /// What the cluster pays for each GiB that it sends, by destination region or `*`.
+    #[serde(skip_serializing_if = "EgressPrices::is_empty")]
+    pub egress_prices: EgressPrices,
 }
 
 impl Default for ClusterSpec {
@@ -63,6 +71,7 @@ impl Default for ClusterSpec {
             drained: false,
             relay: false,
             imports: ImportSettings::default(),
+            egress_prices: EgressPrices::default(),
         }
     }
 }
@@ -86,10 +95,20 @@ impl ResourceSpec for ClusterSpec {
                 return invalid(format!("spec.reservedRanges[{at}]"), reason);
             }
         }
+        let prices = &self.egress_prices.0;
+        check_count("spec.egressPrices", prices.len(), 0, limits::PRICED_REGIONS_MAX)?;
+        let max = limits::REGION_BYTES_MAX;
+        if prices.keys().any(|region| !(1..=max).contains(&region.len())) {
+            let reason = format!("each key must be `*` or a region of 1 to {max} characters");
+            return invalid("spec.egressPrices", reason);
+        }
         self.imports.check()
     }
 
     fn format(&self) -> Format {
+        if !self.egress_prices.is_empty() {
+            return Format::NINTH;
+        }
         if self.relay || !self.imports.is_default() { Format::EIGHTH } else { Format::FIRST }
     }
 
@@ -119,6 +138,10 @@ pub struct GatewayAddress {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<String>")]
     pub tcp: Option<SocketAddr>,
+    /// Never set in the REST API, whose released clients would reject it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(skip)]
+    pub zone: Option<ZoneName>,
 }
 
 impl GatewayAddress {
@@ -129,6 +152,11 @@ impl GatewayAddress {
     /// Whether the gateway only dials. Its own connections then carry the calls to it too.
     pub fn is_outbound_only(&self) -> bool {
         self.address == Self::OUTBOUND_ONLY
+    }
+
+    #[must_use]
+    pub fn without_zone(&self) -> Self {
+        Self { zone: None, ..self.clone() }
     }
 
     /// The address as people read it.
@@ -152,6 +180,7 @@ impl GatewayAddress {
     /// The oldest format that can represent this address.
     pub fn format(&self) -> Format {
         match self.tcp {
+            _ if self.zone.is_some() => Format::NINTH,
             _ if self.is_outbound_only() => Format::EIGHTH,
             Some(_) => Format::GATEWAY_TCP,
             None => Format::FIRST,
@@ -162,7 +191,8 @@ impl GatewayAddress {
     /// gateway, if the reader would dial it.
     pub fn for_reader(self, reader: Format) -> Option<Self> {
         let tcp = self.tcp.filter(|_| reader >= Format::GATEWAY_TCP);
-        Some(Self { tcp, ..self }).filter(|gateway| gateway.format() <= reader)
+        let zone = self.zone.filter(|_| reader >= Format::NINTH);
+        Some(Self { tcp, zone, ..self }).filter(|gateway| gateway.format() <= reader)
     }
 }
 
@@ -176,6 +206,9 @@ pub struct ClusterStatus {
     /// Whether the agent holds a live lease, and when it was last seen.
     pub agent: ComponentContact,
     pub gateways: Vec<GatewayAddress>,
+    /// The zones of the running gateways that have one.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub gateway_zones: BTreeMap<InstanceId, ZoneName>,
     /// Gateways and DNS proxies that subscribe to the snapshot.
     pub subscribers: Vec<SubscriberStatus>,
     pub services: u32,

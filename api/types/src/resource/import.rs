@@ -148,3 +148,9 @@ impl ConflictReason {
         }
     }
 }
+
+/// Whether a Service's `trafficDistribution` keeps calls in their zone. `PreferSameNode` falls back
+/// to the zone, and the node that counts would be the gateway's.
+pub fn prefers_same_zone(distribution: Option<&str>) -> bool {
+    matches!(distribution, Some("PreferClose" | "PreferSameZone" | "PreferSameNode"))
+}

@@ -25,11 +25,12 @@ mod fault;
 mod guardrail;
 mod jwt;
 mod limit;
+mod order;
 mod traffic;
 
 pub use adaptive::{AdaptiveConcurrency, Importance, ImportanceClass};
 pub use authorizer::{AuthorizerProtocol, ExternalAuthorizer};
-pub use balancing::{Algorithm, Capacity, LoadBalancing};
+pub use balancing::{Algorithm, Capacity, LoadBalancing, ZonePreference};
 pub use breaker::{CircuitBreakerSpec, OutlierDetection, RetryBudget};
 pub use budget::WorkspaceBudget;
 pub use fallback::{Fallback, FixedResponse};
@@ -37,6 +38,7 @@ pub use fault::FaultInjection;
 pub use guardrail::{BreakerLimits, GuardrailSpec, TenantIsolation};
 pub use jwt::{ClaimHeader, ClaimMatch, JwtProvider, url_origin};
 pub use limit::{LimitBy, LimitScope, RateLimit, Unit};
+pub use order::FailoverOrder;
 pub use traffic::TrafficPolicySpec;
 
 /// A team's part of the federation: the namespaces that it owns.
@@ -73,9 +75,15 @@ pub struct TargetRef {
 pub struct FailoverPolicySpec {
     pub target_refs: Vec<TargetRef>,
     /// Preference among the other clusters; clusters not named come after, as equals. The local
-    /// cluster always comes first unless it is named.
+    /// cluster always comes first unless it is named. `Cheapest` orders them by `egressPrices`.
     #[serde(default)]
-    pub order: Vec<ClusterName>,
+    pub order: FailoverOrder,
+    /// The only clusters that may serve or relay the calls, even if none of them can.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub only: Vec<ClusterName>,
+    /// Calls never leave their caller's region. A cluster without a region is one of its own.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub same_region: bool,
     /// Divides the calls from every cluster between these clusters, in proportion. The share of a
     /// cluster that cannot serve or is drained fails over by `order`. A route's backend that names
     /// a cluster takes precedence.
@@ -285,11 +293,20 @@ impl ResourceSpec for WorkspaceSpec {
 impl ResourceSpec for FailoverPolicySpec {
     fn check(&self) -> Result<(), FieldError> {
         check_count("spec.targetRefs", self.target_refs.len(), 1, limits::POLICY_TARGETS_MAX)?;
-        check_count("spec.order", self.order.len(), 0, limits::CLUSTERS_MAX)?;
-        for (at, cluster) in self.order.iter().enumerate() {
-            if self.order[..at].contains(cluster) {
+        check_count("spec.only", self.only.len(), 0, limits::CLUSTERS_MAX)?;
+        let order = self.order.clusters();
+        check_count("spec.order", order.len(), 0, limits::CLUSTERS_MAX)?;
+        for (at, cluster) in order.iter().enumerate() {
+            if order[..at].contains(cluster) {
                 return invalid(format!("spec.order[{at}]"), format!("`{cluster}` is named twice"));
             }
+        }
+        let weighted = self.weights.iter().filter(|(_, weight)| **weight > 0).map(|it| it.0);
+        let outside = order.iter().chain(weighted).find(|it| !self.only.contains(it));
+        if let Some(cluster) = outside.filter(|_| !self.only.is_empty()) {
+            let reason =
+                format!("lacks `{cluster}`; add it, or remove it from `order` and `weights`");
+            return invalid("spec.only", reason);
         }
         check_count("spec.weights", self.weights.len(), 0, limits::ROUTE_BACKENDS_MAX)?;
         for (cluster, weight) in &self.weights {
@@ -303,12 +320,16 @@ impl ResourceSpec for FailoverPolicySpec {
     }
 
     fn format(&self) -> Format {
+        if !self.only.is_empty() || self.same_region || self.order == FailoverOrder::Cheapest {
+            return Format::NINTH;
+        }
         if self.weights.is_empty() { Format::FIRST } else { Format::EIGHTH }
     }
 
     fn references(&self, found: &mut References<'_>) {
         add_targets(found, &self.target_refs);
-        found.add_all("spec.order", &self.order, Reference::Cluster);
+        found.add_all("spec.order", self.order.clusters(), Reference::Cluster);
+        found.add_all("spec.only", &self.only, Reference::Cluster);
         for cluster in self.weights.keys() {
             found.add(format!("spec.weights.{cluster}"), Reference::Cluster(cluster.clone()));
         }

@@ -4,7 +4,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{
-    AccessEntry, CompiledPolicy, CompiledRule, CompiledSource, ExposureEntry, FromPolicy,
+    AccessEntry, Boundary, CompiledPolicy, CompiledRule, CompiledSource, ExposureEntry, FromPolicy,
     guardrail_as_policy,
 };
 use crate::format::Format;
@@ -27,6 +27,10 @@ pub struct AccessGuardrails {
     /// The Guardrail that demands a certificate of workloads.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub certificate: Option<ResourceName>,
+    /// As in the service's own entry, which a service that is not exported lacks. Those of
+    /// FailoverPolicies are included.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub boundaries: Vec<Boundary>,
 }
 
 /// What any one policy imposes on all calls of a service, each with that policy's name.
@@ -63,6 +67,7 @@ impl AccessGuardrails {
         self.deny_by_default.is_none()
             && self.isolation.is_empty()
             && self.exposure.is_empty()
+            && self.boundaries.is_empty()
             && self.certificate.is_none()
     }
 }
@@ -73,7 +78,9 @@ impl AccessEntry {
     }
 
     fn has_requirements(&self) -> bool {
-        self.requires_certificate() || !self.requirements.is_empty()
+        self.requires_certificate()
+            || !self.requirements.is_empty()
+            || !self.guardrails.boundaries.is_empty()
     }
 
     /// Whether one of the policies has a JWT provider.
@@ -139,8 +146,13 @@ impl AccessEntry {
         if self.uses_tokens() {
             return Self::deny_all(self.service);
         }
-        let AccessGuardrails { deny_by_default, isolation, exposure: _, certificate: _ } =
-            std::mem::take(&mut self.guardrails);
+        let AccessGuardrails {
+            deny_by_default,
+            isolation,
+            exposure: _,
+            certificate: _,
+            boundaries: _,
+        } = std::mem::take(&mut self.guardrails);
         if let Some(guardrail) = &deny_by_default {
             self.default_to(guardrail, Vec::new());
         } else if let Some(first) = isolation.first() {

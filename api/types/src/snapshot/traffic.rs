@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{CompiledSource, LimitEntry, guardrail_as_policy};
+use super::{CompiledSource, LimitEntry, Snapshot, guardrail_as_policy};
 use crate::duration;
 use crate::format::Format;
 use crate::id::{ClusterName, ResourceName, ServiceName, Timestamp};
+use crate::resource::import::prefers_same_zone;
 use crate::resource::policy::{
     AdaptiveConcurrency, Capacity, CircuitBreakerSpec, FixedResponse, ImportanceClass, LimitScope,
-    LoadBalancing, OutlierDetection, RetryBudget,
+    LoadBalancing, OutlierDetection, RetryBudget, ZonePreference,
 };
 use crate::resource::route::HeaderMatch;
 
@@ -137,9 +138,13 @@ impl TrafficEntry {
         }
     }
 
-    /// Only what admission control needs to protect the service's endpoints.
+    /// Only what admission control needs to protect the service's endpoints, and `zones`.
     pub fn for_admission(&self) -> Self {
-        let (ejection, retry_budget, faults, fallback, balancing) = Default::default();
+        let (ejection, retry_budget, faults, fallback) = Default::default();
+        let mut balancing = self.balancing.clone().filter(|it| it.value.zones.is_some());
+        if let Some(FromPolicy { value, .. }) = &mut balancing {
+            **value = LoadBalancing { zones: value.zones, ..LoadBalancing::DEFAULT };
+        }
         Self { ejection, retry_budget, faults, fallback, balancing, ..self.clone() }
     }
 
@@ -161,7 +166,8 @@ impl TrafficEntry {
             capacity,
             covers_edges,
         } = self;
-        if *covers_edges {
+        if *covers_edges || balancing.as_ref().is_some_and(|it| it.value.format() == Format::NINTH)
+        {
             return Format::NINTH;
         }
         let prioritized = importance.iter().flat_map(|it| &it.value).flat_map(|it| &it.from);
@@ -190,6 +196,7 @@ impl TrafficEntry {
     /// Drops what an older gateway does not support; `None` if nothing is left.
     pub(super) fn for_reader(&self, reader: Format) -> Option<Self> {
         let mut entry = Self { covers_edges: false, ..self.clone() };
+        entry.balancing.iter_mut().for_each(|it| it.value.reduce_to_format_8());
         if reader < Format::EIGHTH {
             entry = entry.for_format_7();
         }
@@ -246,6 +253,20 @@ impl TrafficEntry {
     /// The service's rate limits, in the policy's order.
     pub fn rate_limits(&self) -> &[LimitEntry] {
         self.limits.as_ref().map_or(&[], |limits| &limits.value)
+    }
+}
+
+impl Snapshot {
+    /// Whether a service's TrafficPolicy, or else its `trafficDistribution`, asks to keep its calls
+    /// in their zone.
+    pub fn asks_for_zones(&self, service: &ServiceName) -> bool {
+        match self.traffic.get(service).and_then(|it| it.balancing.as_ref()?.value.zones) {
+            Some(zones) => zones != ZonePreference::Ignore,
+            None => self
+                .imports
+                .get(service)
+                .is_some_and(|it| prefers_same_zone(it.traits.traffic_distribution.as_deref())),
+        }
     }
 }
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use futures::FutureExt;
 use rialto_types::error::Chain;
-use rialto_types::id::Role;
+use rialto_types::id::{Role, ZoneName};
 use rialto_types::local::LocalTable;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -37,6 +37,8 @@ pub struct JoinedComponent {
     /// Where other clusters reach a gateway's tunnel, and where over TCP if that is elsewhere.
     pub advertise: Option<SocketAddr>,
     pub advertise_tcp: Option<SocketAddr>,
+    /// A gateway's configured zone.
+    pub zone: Option<ZoneName>,
     /// The status of the two subscriptions.
     pub snapshot_status: watch::Sender<SubscriptionStatus>,
     pub agent_connected: watch::Sender<bool>,
@@ -73,6 +75,7 @@ impl JoinedComponent {
             dir: data_dir,
             advertise: self.advertise,
             advertise_tcp: self.advertise_tcp,
+            zone: self.zone.clone(),
             link,
         };
         let tables = watch_table(table, restored, receiver, self.agent_connected);

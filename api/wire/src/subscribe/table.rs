@@ -12,6 +12,7 @@ use rialto_types::edge::EdgeTable;
 use rialto_types::error::Chain;
 use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::format::Format;
+use rialto_types::id::ZoneName;
 use rialto_types::local::LocalTable;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
@@ -45,6 +46,8 @@ pub struct TableConfig {
     pub advertise: Option<SocketAddr>,
     /// Its TCP address, if that is another one.
     pub advertise_tcp: Option<SocketAddr>,
+    /// A gateway's configured zone.
+    pub zone: Option<ZoneName>,
     pub link: AgentLink,
 }
 
@@ -233,6 +236,7 @@ impl TableSession<'_> {
             is_replaced: reload::phase().is_replaced(),
             format: Format::CURRENT.into(),
             advertise_tcp: address_text(self.config.advertise_tcp),
+            zone: self.config.zone.clone().map(String::from).unwrap_or_default(),
         }
     }
 

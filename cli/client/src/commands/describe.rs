@@ -437,11 +437,12 @@ fn render_related(related: &[Document], unreadable: &[Kind], style: Style) -> St
     format!("\n{}\n{text}", style.heading("routes and policies"))
 }
 
-/// Renders the spec of a TrafficPolicy, a Guardrail or a FailoverPolicy with weights, including
-/// defaults.
+/// Renders the spec of a TrafficPolicy, a Guardrail or a FailoverPolicy that does more than list
+/// clusters, including defaults.
 fn render_policy(document: &Document) -> String {
-    let has_weights = document.spec.get("weights").is_some();
-    if !(has_weights || in_force::sets_limits(document)) || document.spec.is_null() {
+    let places_calls = document.spec["order"].is_string()
+        || ["weights", "only", "sameRegion"].iter().any(|it| document.spec.get(it).is_some());
+    if !(places_calls || in_force::sets_limits(document)) || document.spec.is_null() {
         return String::new();
     }
     let mut spec = document.spec.clone();
@@ -484,7 +485,9 @@ fn render_cluster(document: &Document, style: Style) -> String {
     line("services", format!("{}, {} exported", status.services, status.exports));
     text.push_str(&format!("\n{}\n", style.heading("gateways")));
     for gateway in &status.gateways {
-        text.push_str(&format!("  {}  {}\n", gateway.id, gateway.address_text()));
+        let zone = status.gateway_zones.get(&gateway.id);
+        let zone = zone.map(|zone| format!("  zone {zone}")).unwrap_or_default();
+        text.push_str(&format!("  {}  {}{zone}\n", gateway.id, gateway.address_text()));
     }
     if status.gateways.is_empty() {
         text.push_str("  none: no other cluster reaches its services; start `rialto gateway`\n");

@@ -111,8 +111,11 @@ fn render_flows(traffic: &TrafficSummary, columns: Columns, style: Style) -> Str
         Columns::Default if has_refusals => headings.len() - 1,
         Columns::Default => headings.len() - 2,
     };
-    let mut table = TextTable::new(&headings[..shown]);
-    for FlowRates { from, service, to, rates } in &traffic.flows {
+    let has_costs = traffic.flows.iter().any(|flow| flow.cost_per_month.is_some());
+    let mut headings = headings[..shown].to_vec();
+    headings.extend(has_costs.then_some("COST/MONTH"));
+    let mut table = TextTable::new(&headings);
+    for FlowRates { from, service, to, rates, cost_per_month } in &traffic.flows {
         let mut row = vec![
             from.to_string(),
             service.as_ref().map_or_else(|| "(others)".into(), ToString::to_string),
@@ -124,6 +127,7 @@ fn render_flows(traffic: &TrafficSummary, columns: Columns, style: Style) -> Str
             None => row.extend(["?"; 7].map(str::to_string)),
         }
         row.truncate(shown);
+        row.extend(has_costs.then(|| cost_per_month.map_or("?".into(), |it| format!("{it:.2}"))));
         table.add_row(row);
     }
     table.render()
@@ -153,7 +157,7 @@ fn format_latency(ms: Option<f64>) -> String {
     }
 }
 
-fn format_bytes(per_second: f64) -> String {
+pub(super) fn format_bytes(per_second: f64) -> String {
     match per_second {
         few if few < 1e3 => format!("{few:.0}"),
         some if some < 1e6 => format!("{:.1} kB", some / 1e3),

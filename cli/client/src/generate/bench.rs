@@ -155,7 +155,8 @@ fn store_identity(
 fn snapshot_entries(arguments: &Arguments, anchors: &TrustBundle) -> Vec<SnapshotEntry> {
     let near = arguments.side == BenchSide::Near;
     let far = if near { &arguments.upstream[..] } else { std::slice::from_ref(&arguments.listen) };
-    let gateway = |&address| GatewayAddress { id: gateway_id(address), address, tcp: None };
+    let gateway =
+        |&address| GatewayAddress { id: gateway_id(address), address, tcp: None, zone: None };
     let gateways = far.iter().map(gateway);
     let cluster = |side: &str, gateways| {
         let name = cluster_name(side);
@@ -170,6 +171,7 @@ fn snapshot_entries(arguments: &Arguments, anchors: &TrustBundle) -> Vec<Snapsho
             drained: false,
             relay: false,
             region: None,
+            egress_prices: Default::default(),
         })
     };
     let virtual_ips: Vec<IpAddr> = if near { vec![arguments.listen.ip()] } else { Vec::new() };
@@ -239,6 +241,8 @@ fn service_entry(name: ServiceName, port: ServicePort, cluster: &ClusterName) ->
             policy: None,
             order: Vec::new(),
             overprovisioning_percent: limits::OVERPROVISIONING_PERCENT_DEFAULT,
+            cheapest: false,
+            boundaries: Vec::new(),
         },
         stateful: Default::default(),
     }
@@ -275,6 +279,7 @@ fn empty_table(cluster: ClusterName) -> LocalTable {
         callers,
         usage: BTreeMap::new(),
         unidentified: Default::default(),
+        zones: Default::default(),
     }
 }
 

@@ -12,6 +12,7 @@ use rialto_types::snapshot::{
     TrafficEntry, guardrail_as_policy,
 };
 
+use super::boundary;
 use super::traffic::compile_limit;
 use crate::state::State;
 
@@ -21,11 +22,15 @@ pub(super) fn add_access(
     entry: Option<AccessEntry>,
 ) -> Option<AccessEntry> {
     // The entry disappears with the service and its policies.
-    if entry.is_none() && !state.has_service(service) {
+    if entry.is_none()
+        && !state.has_service(service)
+        && boundary::of_policies(state, service).next().is_none()
+    {
         return None;
     }
     let tenant = state.workspace_of(&service.namespace).and_then(|it| state.tenant_of(it));
-    let mut guardrails = AccessGuardrails::default();
+    let boundaries = boundary::compile(state, service);
+    let mut guardrails = AccessGuardrails { boundaries, ..AccessGuardrails::default() };
     for (name, spec) in state.guardrails_in(&state.scope_of(&service.namespace)) {
         guardrails.exposure.extend(exposure(state, name, spec, tenant.is_some()));
         if spec.require_certificate {
@@ -71,7 +76,10 @@ fn exposure(
 pub(super) fn guarded(state: &State) -> Vec<NamespacePattern> {
     let is_guarded = |scope: Scope, has_tenant: bool| {
         state.guardrails_in(&scope).iter().any(|(_, it)| {
-            it.deny_by_default || it.gateways.is_some() || (it.isolation.is_some() && has_tenant)
+            it.deny_by_default
+                || it.has_boundary()
+                || it.gateways.is_some()
+                || (it.isolation.is_some() && has_tenant)
         })
     };
     if !state.covers_edges() {

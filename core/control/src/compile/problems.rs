@@ -11,8 +11,8 @@ use rialto_types::resource::validate::FieldError;
 use rialto_types::snapshot::SnapshotEntry;
 
 use super::{
-    Compilation, access, budget, bypass, compile_failover, external, identities, overridden,
-    routes, traffic, weights,
+    Compilation, access, boundary, budget, bypass, compile_failover, external, identities,
+    overridden, routes, traffic, weights,
 };
 use crate::state::{Affects, KindRules, State};
 
@@ -32,6 +32,7 @@ pub fn find(state: &State, resource: &Resource) -> Vec<Problem> {
     check_references(state, resource, &mut problems);
     routes::check_weights(resource, &mut problems);
     weights::check(state, resource, &mut problems);
+    boundary::check(state, resource, &mut problems);
     access::check_operations(state, resource, &mut problems);
     access::check_empty_rules(state, resource, &mut problems);
     access::check_cookies(state, resource, &mut problems);

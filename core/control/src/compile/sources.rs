@@ -24,8 +24,8 @@ use rialto_types::snapshot::{
 };
 
 use super::{
-    access, budget, check_objects, cluster_entry, compile_failover, guardrail, merge_exports,
-    routes, traffic, weights,
+    access, boundary, budget, check_objects, cluster_entry, compile_failover, guardrail,
+    merge_exports, routes, traffic, weights,
 };
 use crate::state::catalog::merge::Definition;
 use crate::state::catalog::vip;
@@ -94,6 +94,8 @@ pub struct ServiceAddresses {
     virtual_ips: Vec<IpAddr>,
     gateway_ports: BTreeMap<u16, u16>,
     endpoints: BTreeMap<EndpointName, EndpointAddresses>,
+    /// The clusters beyond a boundary, whose headless endpoints are left out.
+    forbidden: Vec<ClusterName>,
 }
 
 impl Compilation {
@@ -320,6 +322,7 @@ impl Compilation {
         if own.namespaces != was.namespaces
             || own.spec.imports != was.spec.imports
             || self.state.covers_edges() != before.state.covers_edges()
+            || self.has_moved_cluster(before)
         {
             return None;
         }
@@ -353,6 +356,14 @@ impl Compilation {
             ("owners".into(), source)
         });
         Some(clusters.chain(of_services).chain(owners).chain(hosts).collect())
+    }
+
+    /// Whether a cluster's region has changed, and with it what `sameRegion` allows.
+    fn has_moved_cluster(&self, before: &Self) -> bool {
+        self.clusters.diff_since(&before.clusters).into_iter().any(|changed| {
+            let both = self.state.cluster(changed.key).zip(before.state.cluster(changed.key));
+            both.is_some_and(|(now, then)| now.spec.region != then.spec.region)
+        })
     }
 
     /// The six entries that a service visible to the cluster can have; `None` for absent ones.
@@ -460,8 +471,16 @@ impl ServiceAddresses {
         let CompiledService { name, definition, .. } = service;
         let virtual_ips =
             if definition.headless { Vec::new() } else { state.virtual_ips(name, cluster) };
+        let is_forbidden = |to: &&ClusterName| {
+            !boundary::allows(state, &service.failover.boundaries, (cluster, to))
+        };
+        let forbidden = match definition.headless {
+            true => definition.clusters.keys().filter(is_forbidden).cloned().collect(),
+            false => Vec::new(),
+        };
         Self {
             cluster: Some(cluster.clone()),
+            forbidden,
             virtual_ips,
             gateway_ports: state.gateway_ports(name, cluster),
             endpoints: stateful::endpoint_addresses(state, cluster, service),

@@ -96,13 +96,25 @@ impl State {
             diff.access.extend(guarded.iter().cloned());
             diff.traffic.extend(guarded);
             if diff.owners || diff.guardrails {
-                // A policy has an entry even before its service exists.
-                let targets = self.resources(Kind::AccessPolicy).flat_map(Resource::services);
-                let targets = targets.chain(self.statements.restricted_services().cloned());
-                diff.access.extend(targets.filter(|it| !self.has_service(it)));
+                self.add_guarded(before, &mut diff);
             }
         }
         diff
+    }
+
+    /// Adds the other entries that depend on which Guardrails are above a namespace.
+    fn add_guarded(&self, before: &Self, diff: &mut StateDiff) {
+        // A policy has an entry even before its service exists.
+        let policies =
+            self.resources(Kind::AccessPolicy).chain(self.resources(Kind::FailoverPolicy));
+        let targets = policies.flat_map(Resource::services);
+        let targets = targets.chain(self.statements.restricted_services().cloned());
+        diff.access.extend(targets.filter(|it| !self.has_service(it)));
+        let mut guardrails =
+            self.resources(Kind::Guardrail).chain(before.resources(Kind::Guardrail));
+        if guardrails.any(|it| matches!(&it.spec, Spec::Guardrail(spec) if spec.has_boundary())) {
+            diff.failover.extend(self.services().cloned());
+        }
     }
 
     /// Adds what depends on the old or the new version of a changed object.
@@ -139,7 +151,10 @@ impl State {
                 diff.hosts.extend(host_entries(&resource.spec).into_iter().map(|it| it.hostname));
             }
             Affects::Routes => diff.routes.extend(resource.services()),
-            Affects::Failover => diff.failover.extend(resource.services()),
+            Affects::Failover => {
+                diff.failover.extend(resource.services());
+                diff.access.extend(resource.services());
+            }
             Affects::Access => diff.access.extend(resource.services()),
             Affects::Traffic => diff.traffic.extend(resource.services()),
         }

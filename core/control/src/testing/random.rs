@@ -144,7 +144,7 @@ fn object() -> impl Strategy<Value = RandomOp> {
             }
             4 if x == y => {
                 let weights = json!({CLUSTERS[x]: 1 + u8::from(flag)});
-                (Kind::FailoverPolicy, json!({"targetRefs": [x_ref], "weights": weights}))
+                (Kind::FailoverPolicy, json!({"targetRefs": [x_ref], "weights": weights, "sameRegion": flag}))
             }
             4 => (
                 Kind::FailoverPolicy,

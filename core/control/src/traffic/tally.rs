@@ -14,12 +14,20 @@ pub struct CountTotals {
     pub errors: f64,
     refused: f64,
     bytes: f64,
+    request_bytes: f64,
     latency: [f64; BUCKETS],
 }
 
 impl Default for CountTotals {
     fn default() -> Self {
-        Self { requests: 0.0, errors: 0.0, refused: 0.0, bytes: 0.0, latency: [0.0; BUCKETS] }
+        Self {
+            requests: 0.0,
+            errors: 0.0,
+            refused: 0.0,
+            bytes: 0.0,
+            request_bytes: 0.0,
+            latency: [0.0; BUCKETS],
+        }
     }
 }
 
@@ -30,7 +38,11 @@ impl CountTotals {
                 Counter::Requests => &mut self.requests,
                 Counter::Errors => &mut self.errors,
                 Counter::Refused => &mut self.refused,
-                Counter::BytesFromClient | Counter::BytesToClient => &mut self.bytes,
+                Counter::BytesFromClient => {
+                    self.request_bytes += count as f64;
+                    &mut self.bytes
+                }
+                Counter::BytesToClient => &mut self.bytes,
                 Counter::Latency(bucket) => &mut self.latency[bucket],
                 Counter::RefusedBy(_) | Counter::ClientErrors | Counter::Unanswered(_) => continue,
             };
@@ -90,6 +102,7 @@ struct RateSum {
     errors_per_second: f64,
     refused_per_second: f64,
     bytes_per_second: f64,
+    request_bytes_per_second: f64,
 }
 
 impl RateSum {
@@ -107,6 +120,7 @@ impl RateSum {
         self.errors_per_second += totals.errors / seconds;
         self.refused_per_second += totals.refused / seconds;
         self.bytes_per_second += totals.bytes / seconds;
+        self.request_bytes_per_second += totals.request_bytes / seconds;
     }
 
     fn is_empty(&self) -> bool {
@@ -127,6 +141,7 @@ impl RateSum {
             refused_per_second: to_thousandths(self.refused_per_second),
             error_share: round_ratio(error_share),
             bytes_per_second: self.bytes_per_second.round(),
+            request_bytes_per_second: self.request_bytes_per_second.round(),
             p50_ms: quantile(0.50),
             p95_ms: quantile(0.95),
             p99_ms: quantile(0.99),

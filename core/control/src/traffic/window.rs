@@ -311,7 +311,13 @@ impl MetricsWindow {
         let all = self.rates_by(over, |flow| {
             filter(flow).then(|| (flow.from.clone(), flow.service.cloned(), flow.to.cloned()))
         });
-        let to_flow = |((from, service, to), rates)| FlowRates { from, service, to, rates };
+        let to_flow = |((from, service, to), rates)| FlowRates {
+            from,
+            service,
+            to,
+            rates,
+            cost_per_month: None,
+        };
         let mut flows: Vec<FlowRates> = all.into_iter().map(to_flow).collect();
         // Flows with unknown rates come first, because they may matter most.
         let rank = |flow: &FlowRates| flow.rates.as_ref().map_or(u64::MAX, |rates| rates.requests);

@@ -46,8 +46,10 @@ fn directly_affected(
     }
     for old in before.state().clusters() {
         let new = after.state().cluster(old.name).map(|cluster| cluster.spec);
-        if new.is_some_and(|new| new.region != old.spec.region) {
-            // The region also ranks the other clusters for this cluster's callers.
+        if new.is_some_and(|new| {
+            new.region != old.spec.region || new.egress_prices != old.spec.egress_prices
+        }) {
+            // Both also rank the other clusters for this cluster's callers.
             services.extend(before.exported_services(None));
         } else if lost.contains(old.name) || new.is_none_or(|new| new.drained != old.spec.drained) {
             services.extend(before.exported_services(Some(old.name)));

@@ -152,6 +152,7 @@ impl Limitation {
             it.limits.is_some()
                 || it.breaker.is_some()
                 || it.adaptive.is_some()
+                || it.balancing.as_ref().is_some_and(|it| it.value.spillover_above().is_some())
                 || it.faults.is_some()
                 || capacities.any(|capacity| capacity.requests_in_flight.is_some())
         });

@@ -27,6 +27,8 @@ pub(super) struct Calls {
     pub(super) caller: CallerInfo,
     pub(super) count: u64,
     pub(super) per_second: f64,
+    /// Payload per second, from the caller and to it.
+    pub(super) bytes: [f64; 2],
     /// The calls per second that were not refused, by the backend and cluster that got them.
     pub(super) served: BTreeMap<(ServiceName, ClusterName), f64>,
 }
@@ -59,11 +61,20 @@ impl ObservedTraffic {
             let caller = CallerInfo { identity, cluster, address: None, has_certificate: true };
             let all = by_service.entry(service).or_default();
             if all.last().is_none_or(|last| last.caller != caller) {
-                all.push(Calls { caller, count: 0, per_second: 0.0, served: BTreeMap::new() });
+                all.push(Calls {
+                    caller,
+                    count: 0,
+                    per_second: 0.0,
+                    bytes: [0.0; 2],
+                    served: BTreeMap::new(),
+                });
             }
             let calls = all.last_mut().expect("pushed above");
             calls.count = calls.count.saturating_add(rates.requests);
-            calls.per_second += rates.requests_per_second;
+            // Connections that outlast the window have bytes but no rate, and must be routed too.
+            calls.per_second += rates.requests_per_second.max(1e-9);
+            calls.bytes[0] += rates.request_bytes_per_second;
+            calls.bytes[1] += rates.bytes_per_second - rates.request_bytes_per_second;
             let served = rates.requests_per_second - rates.refused_per_second;
             calls.served.extend(destination.map(|destination| (destination, served)));
         }

@@ -6,10 +6,11 @@ use rialto_control::traffic::to_thousandths;
 use rialto_routing::admission::capacity;
 use rialto_types::api::plan::{
     DeniedCaller, Impact, ObservedCaller, PredictedDestination, PredictedFailure, PredictedLoad,
-    RateChange, StrandedService, TrafficMove,
+    PredictedTransfer, RateChange, StrandedService, TrafficMove,
 };
 use rialto_types::error::Code;
-use rialto_types::id::ServiceName;
+use rialto_types::id::{ClusterName, ServiceName};
+use rialto_types::resource::cluster::Price;
 
 use super::caveats::{self, Limitation};
 use super::observed::ObservedTraffic;
@@ -25,6 +26,8 @@ pub(super) struct Report<'a> {
     /// The affected services that the user may read.
     readable: BTreeSet<ServiceName>,
     limitations: BTreeMap<Limitation, BTreeSet<ServiceName>>,
+    /// Bytes per second before and after, by sender and receiver.
+    transfers: BTreeMap<(ClusterName, ClusterName), [f64; 2]>,
     impact: Impact,
 }
 
@@ -35,8 +38,8 @@ impl<'a> Report<'a> {
         traffic: &'a ObservedTraffic,
         readable: BTreeSet<ServiceName>,
     ) -> Self {
-        let limitations = BTreeMap::new();
-        Self { before, after, traffic, readable, limitations, impact: Impact::default() }
+        let (limitations, transfers, impact) = Default::default();
+        Self { before, after, traffic, readable, limitations, transfers, impact }
     }
 
     pub(super) fn note(&mut self, limitation: Limitation, service: &ServiceName) {
@@ -151,8 +154,11 @@ impl<'a> Report<'a> {
             if self.deviates(key, old) {
                 self.note(Limitation::Deviation, service);
             }
+            let new = after.flows.get(key).unwrap_or(&none);
+            if self.readable.contains(service) {
+                self.add_transfers(key, [old, new]);
+            }
             if self.readable.contains(service) && self.after.has_callers_in(from) {
-                let new = after.flows.get(key).unwrap_or(&none);
                 self.add_move(key, old, new);
                 self.add_failure(key, old, new);
             }
@@ -198,6 +204,48 @@ impl<'a> Report<'a> {
         }
     }
 
+    /// Assumes that a cluster's calls to a service keep their mean size, wherever they go.
+    fn add_transfers(&mut self, (service, from): &Place, flows: [&Flow; 2]) {
+        let served: f64 = flows[0].served.values().sum();
+        if served <= 0.0 {
+            return;
+        }
+        let calls = self.traffic.calls(service).iter().filter(|it| it.caller.cluster == *from);
+        let [request, response] =
+            [0, 1].map(|at| calls.clone().map(|it| it.bytes[at]).sum::<f64>() / served);
+        for (side, flow) in flows.into_iter().enumerate() {
+            let remote = flow
+                .served
+                .iter()
+                .filter(|((backend, to), _)| to != from && self.readable.contains(backend));
+            for ((_, to), rate) in remote {
+                for (sender, receiver, bytes) in [(from, to, request), (to, from, response)] {
+                    let link = (sender.clone(), receiver.clone());
+                    self.transfers.entry(link).or_default()[side] += rate * bytes;
+                }
+            }
+        }
+    }
+
+    fn changed_transfers(&self) -> Vec<PredictedTransfer> {
+        let changed = self.transfers.iter().filter_map(|((from, to), [before, after])| {
+            let [old, new] = [self.before, self.after]
+                .map(|it| it.snapshot.clusters.get(from).zip(it.snapshot.clusters.get(to)));
+            let leaves_region = old.iter().chain(&new).any(|(from, to)| from.region != to.region);
+            let [old, new] = [old, new].map(|ends| ends.and_then(|(from, to)| from.price_to(to)));
+            let is_charged = old.iter().chain(&new).any(|price| *price != Price::FREE);
+            let prices = old.or(new).zip(new.or(old));
+            let cost_per_month =
+                prices.map(|(old, new)| change(old.per_month(*before), new.per_month(*after)));
+            let bytes_per_second = change(before.round(), after.round());
+            let differs = has_changed(bytes_per_second) || (old != new && *after > 0.0);
+            let (from, to) = (from.clone(), to.clone());
+            let transfer = PredictedTransfer { from, to, bytes_per_second, cost_per_month };
+            ((leaves_region || is_charged) && differs).then_some(transfer)
+        });
+        changed.collect()
+    }
+
     /// Names the error whose rate grows most.
     fn add_failure(&mut self, (service, from): &Place, old: &Flow, new: &Flow) {
         let requests_per_second = change(old.failed_total(), new.failed_total());
@@ -241,6 +289,7 @@ impl<'a> Report<'a> {
     }
 
     pub(super) fn finish(self) -> Impact {
+        let mut transfers = self.changed_transfers();
         let mut impact = self.impact;
         let Impact { moves, loads, denials, failures, stranded, caveats, .. } = &mut impact;
         let disruptive = !denials.is_empty()
@@ -262,6 +311,8 @@ impl<'a> Report<'a> {
         caveats.truncate(limits::PLAN_NAMES_MAX);
         caveats.extend(caveats::truncate(moves, max, "moves"));
         caveats.extend(caveats::truncate(loads, max, "loads"));
+        sort_descending(&mut transfers, |it| size(it.bytes_per_second));
+        caveats.extend(caveats::truncate(&mut transfers, max, "transfers"));
         caveats.extend(caveats::truncate(denials, max, "denied callers"));
         caveats.extend(caveats::truncate(failures, max, "failures"));
         caveats.extend(caveats::truncate(stranded, max, "stranded services"));
@@ -269,7 +320,7 @@ impl<'a> Report<'a> {
         caveats.extend(has_gaps.then(caveats::reporting_gap));
         caveats.extend(self.limitations.into_iter().map(|(it, services)| it.caveat(services)));
         let services = u32::try_from(self.readable.len()).unwrap_or(u32::MAX);
-        Impact { disruptive, services, ..impact }
+        Impact { disruptive, services, transfers, ..impact }
     }
 }
 

@@ -144,7 +144,11 @@ impl Router<'_> {
             self.budget.spend(1 + callers.len() * call.requests.len())?;
             let callers = callers.iter().map(|(caller, rate)| (*caller, rate * share));
             match backend {
-                Ok(backend) => self.add_backend(call, service, backend, callers.collect())?,
+                Ok(mut backend) => {
+                    let dialled = choose::boundary::of(call.snapshot, &call.flow.0);
+                    backend.inherited.extend_from_slice(dialled);
+                    self.add_backend(call, service, backend, callers.collect())?;
+                }
                 Err(error) => self.flow(call).fail(&error, callers.map(|(_, rate)| rate).sum()),
             }
         }

@@ -148,6 +148,7 @@ impl<'a> Scenario<'a> {
             callers: Arc::default(),
             usage: BTreeMap::new(),
             unidentified: Default::default(),
+            zones: Default::default(),
         }
     }
 }

@@ -37,7 +37,10 @@ pub(super) fn routed_backends(
     let Some((protocol, port)) = tcp.or(udp) else { return Vec::new() };
     let new = |service: &ServiceName, port, share| RoutedBackend {
         service: service.clone(),
-        entry: entry_of(service),
+        entry: entry_of(service).map(|mut entry| {
+            entry.failover.boundaries.extend_from_slice(&parent.failover.boundaries);
+            entry
+        }),
         port: (protocol.transport(), port),
         share,
         weights: BTreeMap::new(),
@@ -129,8 +132,10 @@ impl FederationView {
         let ranked =
             entry.as_ref().map(|it| (it, failover_order(snapshot, it, from, *port, known)));
         let Some((entry, ranked)) = ranked.filter(|(_, ranked)| !ranked.is_empty()) else {
-            let why =
-                format!("not exported to these callers: {:.0} % of calls fail", share * 100.0);
+            let boundary = entry.as_ref().and_then(|it| it.failover.boundaries.first());
+            let cause =
+                boundary.map_or("not exported to these callers".into(), |it| it.to_string());
+            let why = format!("{cause}: {:.0} % of calls fail", share * 100.0);
             let cluster = from.clone();
             return vec![FailoverStep { cluster, level: Level::Failing, why, share: 0.0 }];
         };
@@ -174,6 +179,7 @@ fn rank_reason(ranked: &RankedCluster<'_>, from: &ClusterName, entry: &ServiceEn
         _ if entry.stateful.pinning.is_some() => "the only choice, as failover is disabled".into(),
         (Some(policy), Some(at)) => format!("number {} of FailoverPolicy {policy}", at + 1),
         _ if ranked.cluster == from => "the caller's own cluster".into(),
+        _ if entry.failover.cheapest => "by price".into(),
         _ if ranked.is_same_region => "in the caller's region".into(),
         _ => "another cluster".into(),
     };

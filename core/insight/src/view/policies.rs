@@ -183,7 +183,15 @@ fn describe_fallback(fallback: &FallbackEntry) -> Vec<String> {
 }
 
 fn describe_balancing(balancing: &LoadBalancing) -> Vec<String> {
-    let LoadBalancing { algorithm, header, cookie, slow_start, failback } = balancing;
+    let LoadBalancing {
+        algorithm,
+        header,
+        cookie,
+        slow_start,
+        failback,
+        zones,
+        spillover_percent: _,
+    } = balancing;
     let header = header.iter().map(|name| format!(" by header {name}"));
     let key: String =
         header.chain(cookie.iter().map(|name| format!(" by cookie {name}"))).collect();
@@ -194,6 +202,8 @@ fn describe_balancing(balancing: &LoadBalancing) -> Vec<String> {
         Some(format!("{algorithm:?}{key}")),
         ramp("a new endpoint", *slow_start),
         ramp("a recovered cluster", *failback),
+        zones.map(|zones| format!("zone preference: {zones:?}")),
+        balancing.spillover_above().map(|it| format!("spills over above {it} % utilization")),
     ];
     settings.into_iter().flatten().collect()
 }

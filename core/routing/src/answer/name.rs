@@ -220,7 +220,10 @@ fn with_local_endpoints<'a>(
     exported: &'a [HeadlessEndpoint],
     table: Option<&LocalTable>,
 ) -> Cow<'a, [HeadlessEndpoint]> {
-    let local = table.filter(|table| entry.clusters.contains_key(&table.cluster));
+    let is_allowed =
+        |own| entry.failover.boundaries.iter().all(|it| it.allows((own, own), |_| None));
+    let local =
+        table.filter(|it| entry.clusters.contains_key(&it.cluster) && is_allowed(&it.cluster));
     let Some((table, endpoints)) =
         local.and_then(|table| Some((table, table.services.get(&entry.name)?)))
     else {

@@ -8,6 +8,7 @@
 //! not change between releases.
 
 use std::net::{IpAddr, SocketAddr};
+use std::num::NonZeroU16;
 
 use rialto_types::id::ServiceName;
 
@@ -85,6 +86,16 @@ impl AffinityKey {
         hash.write_address(endpoint.ip());
         hash.write(&endpoint.port().to_be_bytes());
         self.rank(hash)
+    }
+
+    /// The highest of `weight` ranks, in effect. Equal weights do not change the order.
+    pub(super) fn rank_weighted_endpoint(
+        self,
+        endpoint: SocketAddr,
+        weight: Option<NonZeroU16>,
+    ) -> u64 {
+        let (rank, max) = (self.rank_endpoint(endpoint), u64::MAX as f64);
+        weight.map_or(rank, |it| ((rank as f64 / max).powf(1.0 / f64::from(it.get())) * max) as u64)
     }
 
     pub(super) fn rank_name(self, name: &str) -> u64 {

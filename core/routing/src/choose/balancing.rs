@@ -4,7 +4,6 @@
 //! ([`track_load`]). Selection only reads them, so `explain` has no side effects.
 
 use std::cell::Cell;
-use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
@@ -13,10 +12,14 @@ use rialto_types::resource::policy::{Algorithm, LoadBalancing};
 use rialto_types::snapshot::{FromPolicy, Snapshot, TrafficEntry};
 
 use super::affinity::AffinityKey;
+use super::weighted::{self, Weighted};
 use super::{FlowKind, RouteRequest, mix, pick_index};
 use crate::health::EndpointOutcome;
 use crate::limits;
-use crate::runtime::{CountedCall, EndpointLoad, EndpointStats, GatewayView, Runtime};
+use crate::load_report::LoadReport;
+use crate::runtime::{
+    CountedCall, EndpointLoad, EndpointStats, GatewayView, Runtime, endpoint_key,
+};
 
 #[derive(Debug, Clone, Copy)]
 pub(super) struct BalancingPolicy<'a> {
@@ -93,16 +96,76 @@ impl<'a> BalancingPolicy<'a> {
                 Some("LeastRequest: the less loaded of two random endpoints")
             }
             Algorithm::PeakEwma => Some("PeakEwma: the faster of two random endpoints"),
+            Algorithm::BackendUtilization => Some("BackendUtilization: by reported capacity"),
         }
     }
 
-    /// Describes an endpoint's calls in flight, for `explain`; empty if the algorithm ignores them.
-    pub(super) fn describe_load(&self, runtime: &Runtime, endpoint: SocketAddr) -> String {
-        if !matches!(self.config().algorithm, Algorithm::LeastRequest | Algorithm::PeakEwma) {
-            return String::new();
+    /// Describes what the algorithm knows of an endpoint, for `explain`.
+    pub(super) fn describe_load(
+        &self,
+        runtime: &Runtime,
+        endpoint: SocketAddr,
+        now: Instant,
+    ) -> String {
+        let Some(stats) = self.stats(runtime) else { return String::new() };
+        let load = stats.load(endpoint_key(endpoint));
+        let mut text = match self.config().algorithm {
+            Algorithm::Random | Algorithm::RoundRobin | Algorithm::ConsistentHash => {
+                return String::new();
+            }
+            Algorithm::LeastRequest | Algorithm::PeakEwma => {
+                format!(", {} in flight", load.map_or(0, EndpointLoad::in_flight))
+            }
+            Algorithm::BackendUtilization => {
+                match load.and_then(|load| stats.reported_weight(load, now)) {
+                    Some(weight) => format!(", reported capacity {weight:.0} requests a second"),
+                    None => ", no reported capacity".into(),
+                }
+            }
+        };
+        text.extend(
+            stats.utilization(endpoint, now).map(|it| format!(", {:.0} % utilized", it * 100.0)),
+        );
+        let rejected = load.map(|load| 100.0 * rejection_rate(stats, load, now));
+        text.extend(rejected.filter(|it| *it >= 1.0).map(|it| format!(", rejects {it:.0} %")));
+        text
+    }
+
+    pub(super) fn uses_reports(&self) -> bool {
+        self.config().algorithm == Algorithm::BackendUtilization
+    }
+
+    /// Replaces configured weights by reported ones, if at least two endpoints have one. The others
+    /// get the mean (gRFC A58).
+    pub(super) fn apply_reports(
+        &self,
+        runtime: &Runtime,
+        endpoints: &mut [Weighted<'_, SocketAddr>],
+        now: Instant,
+    ) {
+        let Some(stats) = self.stats(runtime) else { return };
+        let read = |endpoint: &Weighted<'_, SocketAddr>| {
+            let load = stats.load(endpoint_key(endpoint.target))?;
+            Some((stats.reported_weight(load, now), rejection_rate(stats, load, now)))
+        };
+        let loads: Vec<_> = endpoints.iter().map(|it| read(it).unwrap_or_default()).collect();
+        let mut known: Vec<f64> = loads.iter().filter_map(|(weight, _)| *weight).collect();
+        let spread = limits::LOAD_WEIGHT_SPREAD_MAX;
+        if let count @ 2.. = known.len() {
+            let median = *known.select_nth_unstable_by((count - 1) / 2, f64::total_cmp).1;
+            let plausible = |weight: f64| weight.clamp(median / spread, median * spread);
+            let mean = known.into_iter().map(plausible).sum::<f64>() / count as f64;
+            for (endpoint, (weight, rejected)) in endpoints.iter_mut().zip(&loads) {
+                endpoint.weight = weight.map_or(mean, plausible);
+                // Rejecting is cheap, so such an endpoint reports many requests at little load.
+                if *rejected > limits::REJECTION_RATE_TOLERATED {
+                    endpoint.weight = endpoint.weight.min(median);
+                }
+            }
         }
-        let load = self.stats(runtime).and_then(|stats| stats.load(endpoint_key(endpoint)));
-        format!(", {} in flight", load.map_or(0, EndpointLoad::in_flight))
+        for (endpoint, (_, rejected)) in endpoints.iter_mut().zip(loads) {
+            endpoint.weight *= (1.0 - rejected).max(1.0 / spread);
+        }
     }
 
     fn stats<'r>(&self, runtime: &'r Runtime) -> Option<&'r EndpointStats> {
@@ -122,37 +185,75 @@ impl<'a> BalancingPolicy<'a> {
         let first = || nth(pick_index(draw, count));
         let Some(stats) = self.stats(runtime) else { return first() };
         match self.config().algorithm {
-            Algorithm::Random | Algorithm::ConsistentHash => first(),
-            Algorithm::RoundRobin => {
-                let turn = stats.load(port.into()).map_or(0, EndpointLoad::total);
-                nth(pick_index(u64::from(turn) + pass, count))
+            Algorithm::Random | Algorithm::ConsistentHash | Algorithm::BackendUtilization => {
+                first()
             }
-            Algorithm::LeastRequest => {
-                power_of_two_choices(stats, count, draw, nth, |it| it.in_flight().into())
-            }
-            Algorithm::PeakEwma => {
-                power_of_two_choices(stats, count, draw, nth, |it| peak_ewma_cost(stats, it, now))
+            Algorithm::RoundRobin => nth(pick_index(turn(stats, port) + pass, count)),
+            Algorithm::LeastRequest | Algorithm::PeakEwma if count < 2 => first(),
+            Algorithm::LeastRequest | Algorithm::PeakEwma => {
+                let second = pick_index(draw, count) + 1 + pick_index(mix(draw, 1), count - 1);
+                self.cheaper(stats, [(first(), 1.0), (nth(second % count), 1.0)], draw, now)
             }
         }
     }
+
+    /// Like [`Self::pick`], for endpoints whose weights differ.
+    pub(super) fn pick_weighted(
+        &self,
+        runtime: &Runtime,
+        port: u16,
+        endpoints: &[Weighted<'_, SocketAddr>],
+        (pass, draw): (u64, u64),
+        now: Instant,
+    ) -> SocketAddr {
+        /// Its multiples spread evenly over all numbers, so turns interleave for any weights.
+        const GOLDEN_RATIO: u64 = 0x9e37_79b9_7f4a_7c15;
+        let at = |position| weighted::pick(endpoints, position);
+        let Some(stats) = self.stats(runtime) else { return at(draw).target };
+        match self.config().algorithm {
+            Algorithm::Random | Algorithm::ConsistentHash | Algorithm::BackendUtilization => {
+                at(draw).target
+            }
+            Algorithm::RoundRobin => {
+                at((turn(stats, port) + pass).wrapping_mul(GOLDEN_RATIO)).target
+            }
+            Algorithm::LeastRequest | Algorithm::PeakEwma => {
+                let two = [at(draw), at(mix(draw, 1))].map(|it| (it.target, it.weight));
+                self.cheaper(stats, two, draw, now)
+            }
+        }
+    }
+
+    /// The cheaper of two endpoints with their weights (P2C). One without statistics costs nothing.
+    /// A quick rejection looks cheap, so an endpoint loses as often as it rejects calls.
+    fn cheaper(
+        &self,
+        stats: &EndpointStats,
+        two: [(SocketAddr, f64); 2],
+        draw: u64,
+        now: Instant,
+    ) -> SocketAddr {
+        let tolerated = weighted::fraction(mix(draw, 10));
+        let [first, second] = two.map(|(address, weight)| {
+            let Some(load) = stats.load(endpoint_key(address)) else { return 0.0 };
+            if rejection_rate(stats, load, now) > tolerated {
+                f64::INFINITY
+            } else if self.config().algorithm == Algorithm::PeakEwma {
+                peak_ewma_cost(stats, load, now)
+            } else {
+                f64::from(load.in_flight()) / weight
+            }
+        });
+        two[usize::from(second < first)].0
+    }
 }
 
-/// Picks the cheaper of two random endpoints (P2C). An endpoint without statistics costs nothing.
-fn power_of_two_choices(
-    stats: &EndpointStats,
-    count: usize,
-    draw: u64,
-    nth: impl Fn(usize) -> SocketAddr,
-    cost: impl Fn(&EndpointLoad) -> f64,
-) -> SocketAddr {
-    let first = pick_index(draw, count);
-    if count < 2 {
-        return nth(first);
-    }
-    let second = nth((first + 1 + pick_index(mix(draw, 1), count - 1)) % count);
-    let first = nth(first);
-    let cost = |address| stats.load(endpoint_key(address)).map_or(0.0, &cost);
-    if cost(second) < cost(first) { second } else { first }
+fn turn(stats: &EndpointStats, port: u16) -> u64 {
+    stats.load(port.into()).map_or(0, EndpointLoad::total).into()
+}
+
+fn rejection_rate(stats: &EndpointStats, load: &EndpointLoad, now: Instant) -> f64 {
+    stats.rejections(load, now).map_or(0.0, |(rate, age)| rate * decay(age))
 }
 
 /// The peak EWMA cost: the expected latency in seconds, if the calls in flight are served first.
@@ -168,13 +269,6 @@ fn peak_ewma_cost(stats: &EndpointStats, load: &EndpointLoad, now: Instant) -> f
 /// The weight of a latency sample of this age.
 fn decay(age: Duration) -> f64 {
     (-age.as_secs_f64() / limits::LATENCY_DECAY_TIME.as_secs_f64()).exp()
-}
-
-fn endpoint_key(endpoint: SocketAddr) -> u64 {
-    let mut hasher = DefaultHasher::new();
-    endpoint.hash(&mut hasher);
-    // Set the top bit, because round robin uses port numbers as keys.
-    hasher.finish() | 1 << 63
 }
 
 fn header_values<'a>(
@@ -196,7 +290,7 @@ fn cookie<'a>(pairs: &'a [u8], wanted: &str) -> Option<&'a [u8]> {
 #[derive(Debug)]
 pub struct LoadGuard {
     call: CountedCall,
-    is_timed: bool,
+    algorithm: Algorithm,
     /// When the request was fully sent and when the response started. Upload and download times do
     /// not count towards the endpoint's latency.
     sent: Cell<Option<Instant>>,
@@ -216,11 +310,13 @@ pub fn track_load(
     let key = match algorithm {
         Algorithm::Random | Algorithm::ConsistentHash => return None,
         Algorithm::RoundRobin => port.into(),
-        Algorithm::LeastRequest | Algorithm::PeakEwma => endpoint_key(endpoint),
+        Algorithm::LeastRequest | Algorithm::PeakEwma | Algorithm::BackendUtilization => {
+            endpoint_key(endpoint)
+        }
     };
     let call = view.runtime.service(&balancer.entry.service)?.endpoints.start_call(key, now);
-    let is_timed = algorithm == Algorithm::PeakEwma;
-    Some(LoadGuard { call, is_timed, sent: Cell::default(), responded: Cell::default() })
+
+    Some(LoadGuard { call, algorithm, sent: Cell::default(), responded: Cell::default() })
 }
 
 impl LoadGuard {
@@ -235,9 +331,27 @@ impl LoadGuard {
         self.responded.set(Some(now));
     }
 
-    /// Updates the peak EWMA: a higher latency applies at once, a lower one gradually.
+    /// Whether the gateway takes the load report out of the response.
+    pub fn reads_reports(&self) -> bool {
+        self.algorithm == Algorithm::BackendUtilization
+    }
+
+    pub fn record_report(&self, report: &LoadReport, now: Instant) {
+        self.call.record_report(report, now);
+    }
+
+    /// Updates the rejection rate and the peak EWMA. A higher latency applies at once, a lower one
+    /// gradually.
     pub fn record_outcome(&self, outcome: EndpointOutcome, now: Instant) {
-        let Some(load) = self.call.load().filter(|_| self.is_timed) else { return };
+        let Some(load) = self.call.load() else { return };
+        let rate = rejection_rate(self.call.stats(), load, now);
+        let latest = f64::from(outcome != EndpointOutcome::Success);
+        if latest != rate {
+            self.call.record_rejections(rate + (latest - rate) * limits::REJECTION_SMOOTHING, now);
+        }
+        if self.algorithm != Algorithm::PeakEwma {
+            return;
+        }
         let end = self.responded.get().unwrap_or(now);
         let since_sent = |sent| end.saturating_duration_since(sent);
         let sample = self.sent.get().map_or_else(|| self.call.elapsed(end), since_sent);

@@ -8,12 +8,13 @@ use rialto_types::id::ClusterName;
 use rialto_types::local::{EndpointHealth, LocalEndpoint, LocalTable};
 use rialto_types::resource::cluster::GatewayAddress;
 use rialto_types::resource::service::Transport;
-use rialto_types::snapshot::{FromPolicy, ServiceEntry, Snapshot};
+use rialto_types::snapshot::{Boundary, FromPolicy, ServiceEntry, Snapshot};
 
 use super::affinity::AffinityKey;
 use super::balancing::BalancingPolicy;
+use super::priority::{is_same_region, priority_level, round_trip_price};
 use super::trace::{DecisionTrace, Stage};
-use super::{CallError, Excluded, SEE_EXPLAIN, is_exported_by};
+use super::{CallError, Excluded, SEE_EXPLAIN, boundary, is_exported_by};
 use crate::health::{GatewayState, Health, HealthCounts, Outliers, PeerRef};
 
 /// All load, in basis points: Envoy counts whole percents and loses the remainder.
@@ -34,6 +35,8 @@ pub(super) struct PickContext<'a, 'r> {
     pub(super) port: u16,
     /// The cluster that the route's backend names, if any.
     pub(super) preferred: Option<&'a ClusterName>,
+    /// The boundaries of the service that was dialled.
+    pub(super) inherited: &'a [Boundary],
     /// The caller's affinity key, if any.
     pub(super) affinity: Option<AffinityKey>,
     pub(super) balancing: Option<BalancingPolicy<'a>>,
@@ -89,17 +92,14 @@ pub(super) fn choose<'a, T: DecisionTrace>(
         let text = format_args!("{preferred} is selected by the route, but cannot serve");
         trace.step(Stage::Cluster, text);
     }
-    if !T::ENABLED && ctx.local_takes_all() && !ctx.failback_diverts(&ctx.table.cluster, draw) {
+    if !T::ENABLED
+        && ctx.local_takes_all()
+        && !ctx.failback_diverts(&ctx.table.cluster, draw)
+        && !ctx.spills_over(&ctx.table.cluster, draw)
+    {
         return Ok(&ctx.table.cluster);
     }
-    if let Some(pinning) = &ctx.service.stateful.pinning {
-        let only = pinning.cluster_for(&ctx.table.cluster);
-        trace.step(Stage::Cluster, format_args!("only {only} may serve this cluster's callers"));
-    } else if let Some(policy) = &ctx.service.failover.policy {
-        trace.step(Stage::Cluster, format_args!("order by FailoverPolicy {policy}"));
-    } else {
-        trace.step(Stage::Cluster, format_args!("default order: local cluster, then others"));
-    }
+    trace_order(ctx, trace);
     let mut candidates = Vec::with_capacity(ctx.service.clusters.len());
     for cluster in ctx.service.clusters.keys() {
         match ctx.candidate(cluster) {
@@ -119,6 +119,10 @@ pub(super) fn choose<'a, T: DecisionTrace>(
     for group in [serving, drained] {
         let mode = ctx.pick_mode(group, draw);
         if let Some(mut chosen) = pick_with_spillover(group, overprovisioning, mode) {
+            if ctx.spills_over(chosen, draw) {
+                let others = ctx.spillover_alternatives(group, chosen, draw);
+                chosen = pick_with_spillover(&others, overprovisioning, mode).unwrap_or(chosen);
+            }
             if ctx.failback_diverts(chosen, draw) {
                 let others = ctx.failback_alternatives(group, chosen, trace);
                 let mode = ctx.pick_mode(&others, draw);
@@ -286,11 +290,10 @@ impl<'a> PickContext<'a, '_> {
 
     /// Whether the endpoint that the key ranks highest among all endpoints is usable.
     fn is_preferred_usable(&self, key: AffinityKey) -> bool {
-        let all =
-            self.endpoints.iter().filter_map(|it| Some((self.endpoint_address(it)?, it.health)));
-        let highest = all.max_by_key(|(address, _)| (key.rank_endpoint(*address), *address));
-        highest.is_some_and(|(address, health)| {
-            health != EndpointHealth::Unhealthy
+        let all = self.endpoints.iter().filter_map(|it| Some((self.endpoint_address(it)?, it)));
+        let highest = all.max_by_key(|(at, it)| (key.rank_weighted_endpoint(*at, it.weight), *at));
+        highest.is_some_and(|(address, endpoint)| {
+            endpoint.health != EndpointHealth::Unhealthy
                 && !self.is_tried(address)
                 && self.outliers().ejected_until(address, self.now).is_none()
         })
@@ -346,6 +349,9 @@ impl<'a> PickContext<'a, '_> {
         if !self.service.stateful.allows(&self.table.cluster, cluster) {
             return Err("it holds other data, and failover is disabled");
         }
+        if self.crossed_boundary(cluster).is_some() {
+            return Err("it is not allowed");
+        }
         if self.excluded.contains(&Excluded::Cluster(cluster)) {
             return Err("it was already tried");
         }
@@ -376,9 +382,21 @@ impl<'a> PickContext<'a, '_> {
         Ok(Candidate { cluster, rank, counts })
     }
 
+    pub(super) fn crossed_boundary(&self, cluster: &ClusterName) -> Option<&'a Boundary> {
+        let all = self.service.failover.boundaries.iter().chain(self.inherited);
+        boundary::crossed(self.snapshot, all, (&self.table.cluster, cluster))
+    }
+
     fn no_cluster_error(&self) -> CallError {
         let service = &self.service.name;
         let port = self.port;
+        if let Some(boundary) =
+            self.service.clusters.keys().find_map(|it| self.crossed_boundary(it))
+        {
+            let text =
+                format!("no cluster can serve `{service}` port {port} ({boundary}){SEE_EXPLAIN}");
+            return CallError::new(Code::NoHealthyEndpoint, text);
+        }
         if let Some(pinning) = &self.service.stateful.pinning {
             let only = pinning.cluster_for(&self.table.cluster);
             let text = format!(
@@ -394,31 +412,6 @@ impl<'a> PickContext<'a, '_> {
         );
         CallError::new(Code::NoHealthyEndpoint, text)
     }
-}
-
-/// The priority level, 0 first: the local cluster, the policy's order, the local region, all
-/// others.
-fn priority_level(
-    snapshot: &Snapshot,
-    service: &ServiceEntry,
-    own: &ClusterName,
-    cluster: &ClusterName,
-) -> usize {
-    let order = &service.failover.order;
-    let is_own_named = order.contains(own);
-    let offset = usize::from(!is_own_named);
-    if let Some(at) = order.iter().position(|named| named == cluster) {
-        return offset + at;
-    }
-    if cluster == own {
-        return 0;
-    }
-    offset + order.len() + usize::from(!is_same_region(snapshot, own, cluster))
-}
-
-fn is_same_region(snapshot: &Snapshot, own: &ClusterName, cluster: &ClusterName) -> bool {
-    let region = |cluster| snapshot.clusters.get(cluster)?.region.as_deref();
-    region(cluster).is_some_and(|of_cluster| region(own) == Some(of_cluster))
 }
 
 /// A cluster's entry in the failover order of a port.
@@ -448,6 +441,7 @@ pub fn failover_order<'a>(
         service.clusters.keys().filter(|it| is_exported_by(service, it, transport, port));
     let mut candidates: Vec<Candidate<'a>> = exporters
         .filter(|cluster| service.stateful.allows(own, cluster))
+        .filter(|to| boundary::crossed(snapshot, &service.failover.boundaries, (own, to)).is_none())
         .map(|cluster| {
             let counts = known(cluster);
             let is_drained = snapshot.clusters.get(cluster).is_some_and(|entry| entry.drained);
@@ -504,6 +498,30 @@ fn shares(group: &[Candidate<'_>], overprovisioning: u64) -> Vec<f64> {
     levels.flat_map(share).collect()
 }
 
+fn trace_order<T: DecisionTrace>(ctx: &PickContext<'_, '_>, trace: &mut T) {
+    if !T::ENABLED {
+        return;
+    }
+    if let Some(pinning) = &ctx.service.stateful.pinning {
+        let only = pinning.cluster_for(&ctx.table.cluster);
+        trace.step(Stage::Cluster, format_args!("only {only} may serve this cluster's callers"));
+    } else if let Some(policy) = &ctx.service.failover.policy {
+        trace.step(Stage::Cluster, format_args!("order by FailoverPolicy {policy}"));
+    } else {
+        trace.step(Stage::Cluster, format_args!("default order: local cluster, then others"));
+    }
+    let own = &ctx.service.failover.boundaries;
+    for boundary in own.iter().chain(ctx.inherited.iter().filter(|it| !own.contains(it))) {
+        trace.step(Stage::Cluster, format_args!("{boundary}"));
+    }
+    let others = ctx.service.clusters.keys().filter(|it| **it != ctx.table.cluster);
+    for cluster in others.filter(|_| ctx.service.failover.cheapest) {
+        let price = round_trip_price(ctx.snapshot, &ctx.table.cluster, cluster);
+        let price = price.map_or("unknown".into(), |it| (it as f64 / 1e6).to_string());
+        trace.step(Stage::Cluster, format_args!("price of a GiB to {cluster} and back: {price}"));
+    }
+}
+
 fn trace_candidates<T: DecisionTrace>(
     ctx: &PickContext<'_, '_>,
     candidates: &[Candidate<'_>],
@@ -539,6 +557,7 @@ fn trace_candidates<T: DecisionTrace>(
             ),
             None => trace.step(Stage::Health, format_args!("{cluster}: Unknown{drained}")),
         }
+        ctx.trace_utilization(cluster, trace);
         let share = ctx.failback_percent(cluster);
         if share < 100 && *usable > 0 && has_alternative {
             let text =

@@ -10,8 +10,11 @@ use rialto_types::resource::policy::OutlierDetection;
 use rialto_types::resource::service::Transport;
 
 use super::affinity::AffinityKey;
+use super::balancing::BalancingPolicy;
 use super::cluster::PickContext;
 use super::trace::{DecisionTrace, Stage};
+use super::weighted::{self, Weighted};
+use super::zone::ZoneRouting;
 use super::{CallError, mix, pick_index};
 use crate::health::Outliers;
 
@@ -29,44 +32,87 @@ pub(super) fn choose<T: DecisionTrace>(
     if T::ENABLED {
         trace_endpoints(&ejections, ctx, trace);
     }
-    let classed =
-        || ctx.endpoints.iter().filter_map(|endpoint| classify(endpoint, &ejections, ctx));
+    let classed = || {
+        ctx.endpoints
+            .iter()
+            .filter_map(|endpoint| Some((classify(endpoint, &ejections, ctx)?, endpoint)))
+    };
     let mut counts = [0_usize; CLASSES];
-    for (class, _) in classed() {
+    let mut has_weights = false;
+    for ((class, _), endpoint) in classed() {
         counts[class] += 1;
+        has_weights |= endpoint.weight.is_some();
     }
     let Some(best) = counts.iter().position(|count| *count > 0) else {
         return Err(no_endpoint_error(ctx));
     };
     let count = counts[best];
-    let eligible = || classed().filter(|(class, _)| *class == best).map(|(_, address)| address);
-    let chosen = match ctx.affinity {
-        Some(key) => {
-            let usable = classed().filter(|(class, _)| *class <= best.max(LAST_USABLE_CLASS));
-            let pinned = usable.map(|(_, address)| address).find(|it| key.is_pinned_to(*it));
-            let picked = pinned.or_else(|| pick_by_affinity(ctx, key, eligible()));
-            picked.expect("the class is not empty")
+    let eligible = || {
+        classed().filter(|((class, _), _)| *class == best).map(|((_, address), it)| (address, it))
+    };
+    let chosen = if let Some(key) = ctx.affinity {
+        let usable = classed().filter(|((class, _), _)| *class <= best.max(LAST_USABLE_CLASS));
+        let pinned = usable.map(|((_, address), _)| address).find(|it| key.is_pinned_to(*it));
+        pinned.or_else(|| pick_by_affinity(ctx, key, eligible())).expect("the class is not empty")
+    } else {
+        let balancer = ctx.endpoint_balancer();
+        if let Some((balancer, how)) = balancer.and_then(|it| Some((it, it.describe()?))) {
+            trace.step(Stage::Endpoint, format_args!("{how} ({})", balancer.policy_name()));
         }
-        None => {
-            let nth = |at| eligible().nth(at).expect("below the count");
-            // Load statistics cover connections, not datagrams.
-            let balancer = ctx.balancing.filter(|_| ctx.transport == Transport::Tcp);
-            if let Some((balancer, how)) =
-                balancer.and_then(|balancer| Some((balancer, balancer.describe()?)))
-            {
-                trace.step(Stage::Endpoint, format_args!("{how} ({})", balancer.policy_name()));
-            }
-            let runtime = ctx.health.runtime();
-            pick_with_slow_start(ctx, draw, |pass, draw| match balancer {
-                Some(balancer) => {
-                    balancer.pick(runtime, ctx.port, count, (pass, draw), nth, ctx.now)
-                }
-                None => nth(pick_index(draw, count)),
-            })
+        let zones = ZoneRouting::of(ctx);
+        if has_weights || zones.is_some() || balancer.is_some_and(|it| it.uses_reports()) {
+            pick_by_zone_and_weight(ctx, eligible(), zones, draw, trace)
+        } else {
+            pick_among_equals(ctx, count, |at| eligible().nth(at).expect("below the count").0, draw)
         }
     };
     trace.step(Stage::Endpoint, format_args!("{chosen}, 1 of {count} eligible"));
     Ok(chosen)
+}
+
+fn pick_among_equals(
+    ctx: &PickContext<'_, '_>,
+    count: usize,
+    nth: impl Fn(usize) -> SocketAddr,
+    draw: u64,
+) -> SocketAddr {
+    pick_with_slow_start(ctx, draw, |pass, draw| match ctx.endpoint_balancer() {
+        Some(it) => it.pick(ctx.health.runtime(), ctx.port, count, (pass, draw), &nth, ctx.now),
+        None => nth(pick_index(draw, count)),
+    })
+}
+
+/// An endpoint in slow start adds less to its zone's share, because it may be the only one there.
+#[inline(never)]
+fn pick_by_zone_and_weight<'a>(
+    ctx: &PickContext<'_, '_>,
+    eligible: impl Iterator<Item = (SocketAddr, &'a LocalEndpoint)>,
+    zones: Option<ZoneRouting<'_>>,
+    draw: u64,
+    trace: &mut impl DecisionTrace,
+) -> SocketAddr {
+    let (balancer, runtime) = (ctx.endpoint_balancer(), ctx.health.runtime());
+    let mut all = Vec::with_capacity(ctx.endpoints.len());
+    all.extend(eligible.map(|(target, it)| {
+        let weight = it.weight.map_or(1.0, |weight| weight.get().into());
+        Weighted { target, zone: it.zone.as_ref(), weight }
+    }));
+    if let Some(balancer) = balancer.filter(|it| it.uses_reports()) {
+        balancer.apply_reports(runtime, &mut all, ctx.now);
+    }
+    let ramp = |it: &Weighted<'_, SocketAddr>| f64::from(ctx.slow_start_percent(it.target).max(1));
+    if let Some(zones) = zones {
+        all.iter_mut().for_each(|it| it.weight *= ramp(it));
+        zones.narrow(&mut all, draw, (Stage::Endpoint, trace));
+        all.iter_mut().for_each(|it| it.weight /= ramp(it));
+    }
+    if all.iter().all(|it| it.weight == all[0].weight) {
+        return pick_among_equals(ctx, all.len(), |at| all[at].target, draw);
+    }
+    pick_with_slow_start(ctx, draw, |pass, draw| match balancer {
+        Some(it) => it.pick_weighted(runtime, ctx.port, &all, (pass, draw), ctx.now),
+        None => weighted::pick(&all, draw).target,
+    })
 }
 
 /// The class and address of an endpoint; `None` if it is never used or was tried.
@@ -89,17 +135,18 @@ fn classify(
 
 /// The eligible endpoint that the key ranks highest. Callers return gradually to an endpoint that
 /// is ramping up.
-fn pick_by_affinity(
+fn pick_by_affinity<'a>(
     ctx: &PickContext<'_, '_>,
     key: AffinityKey,
-    eligible: impl Iterator<Item = SocketAddr>,
+    eligible: impl Iterator<Item = (SocketAddr, &'a LocalEndpoint)>,
 ) -> Option<SocketAddr> {
-    eligible.max_by_key(|address| {
-        let rank = key.rank_endpoint(*address);
-        let share = ctx.slow_start_percent(*address);
-        let takes_turn = share >= 100 || mix(rank, 1) % 100 < u64::from(share);
-        (takes_turn, rank, *address)
-    })
+    let ranked = eligible.map(|(address, endpoint)| {
+        let share = ctx.slow_start_percent(address);
+        let takes_turn =
+            share >= 100 || mix(key.rank_endpoint(address), 1) % 100 < u64::from(share);
+        (takes_turn, key.rank_weighted_endpoint(address, endpoint.weight), address)
+    });
+    ranked.max().map(|(_, _, address)| address)
 }
 
 fn no_endpoint_error(ctx: &PickContext<'_, '_>) -> CallError {
@@ -131,7 +178,12 @@ fn pick_with_slow_start(
     chosen
 }
 
-impl PickContext<'_, '_> {
+impl<'a> PickContext<'a, '_> {
+    /// Load statistics cover connections, not datagrams.
+    fn endpoint_balancer(&self) -> Option<BalancingPolicy<'a>> {
+        self.balancing.filter(|_| self.transport == Transport::Tcp)
+    }
+
     /// The percentage of its picks that an endpoint accepts.
     fn slow_start_percent(&self, address: SocketAddr) -> u32 {
         let share = self.outliers().share_percent(address, self.now);
@@ -207,10 +259,12 @@ fn trace_endpoints<T: DecisionTrace>(
             share @ 1..100 => format!(", in slow start at {share} % of its calls"),
             _ => String::new(),
         };
-        let load = ctx.balancing.map(|it| it.describe_load(ctx.health.runtime(), address));
+        let load = ctx.balancing.map(|it| it.describe_load(ctx.health.runtime(), address, ctx.now));
         let busy = load.unwrap_or_default();
         let tried = if ctx.is_tried(address) { ", already tried" } else { "" };
-        let text = format_args!("{address}: {health}{ejected}{new}{busy}{tried}");
+        let zone = endpoint.zone.as_ref().map(|it| format!(", zone {it}")).unwrap_or_default();
+        let weight = endpoint.weight.map(|it| format!(", weight {it}")).unwrap_or_default();
+        let text = format_args!("{address}: {health}{zone}{weight}{ejected}{new}{busy}{tried}");
         trace.step(Stage::Endpoint, text);
     }
 }

@@ -5,6 +5,8 @@ use rialto_types::id::ClusterName;
 
 use super::cluster::{GatewayAvailability, PickContext};
 use super::trace::{DecisionTrace, Stage};
+use super::weighted::Weighted;
+use super::zone::ZoneRouting;
 use super::{CallError, RouteTarget, pick_index};
 
 pub(super) fn choose<'a, T: DecisionTrace>(
@@ -16,9 +18,13 @@ pub(super) fn choose<'a, T: DecisionTrace>(
     if T::ENABLED {
         for gateway in ctx.gateways(cluster) {
             let state = ctx.gateway_state(cluster, gateway);
-            trace.step(Stage::Gateway, format_args!("{}: {state}", gateway.label(cluster)));
+            let zone = gateway.zone.as_ref().map(|it| format!(", zone {it}")).unwrap_or_default();
+            trace.step(Stage::Gateway, format_args!("{}: {state}{zone}", gateway.label(cluster)));
         }
     }
+    // Some clouds use the same zone names in every region.
+    let region = |name| ctx.snapshot.clusters.get(name).map(|it| &it.region);
+    let zones = ZoneRouting::of(ctx).filter(|_| region(cluster) == region(&ctx.table.cluster));
     for wanted in [GatewayAvailability::Up, GatewayAvailability::Untried] {
         let eligible = || {
             let all = ctx.gateways(cluster);
@@ -29,6 +35,16 @@ pub(super) fn choose<'a, T: DecisionTrace>(
             // Keep a caller on one gateway, because gateways may differ in their view of endpoint
             // health.
             Some(key) => eligible().max_by_key(|gateway| key.rank_name(gateway.id.as_str())),
+            None if let Some(zones) = zones => {
+                let all = eligible().map(|it| Weighted {
+                    target: it,
+                    zone: it.zone.as_ref(),
+                    weight: 1.0,
+                });
+                let mut all: Vec<_> = all.collect();
+                zones.narrow(&mut all, draw, (Stage::Gateway, trace));
+                all.get(pick_index(draw, all.len())).map(|it| it.target)
+            }
             None => eligible().nth(pick_index(draw, count)),
         };
         if let Some(gateway) = chosen {

@@ -53,11 +53,16 @@ pub fn choose_gateway<'a, T: DecisionTrace>(
         is_request: false,
         port,
         preferred: None,
+        inherited: &[],
         affinity: None,
         balancing: None,
         excluded,
         now,
     };
+    if let Some(boundary) = ctx.crossed_boundary(cluster) {
+        let text = format!("endpoint `{endpoint}` of `{service}` cannot be called: {boundary}");
+        return Err(CallError::new(Code::NoHealthyEndpoint, text));
+    }
     let target = gateway::choose(&ctx, cluster, draw, trace)?;
     Ok(Choice { backend: &entry.name, port, target, route: None, timeout: None, affinity: None })
 }

@@ -7,7 +7,7 @@ use rialto_types::error::Code;
 use rialto_types::id::{ClusterName, ServiceName};
 use rialto_types::local::LocalTable;
 use rialto_types::resource::service::Transport;
-use rialto_types::snapshot::{Snapshot, WeightedBackend};
+use rialto_types::snapshot::{Boundary, Snapshot, WeightedBackend};
 
 use super::route::{self, PinMode, SelectedBackend};
 use super::{CallError, Excluded, NoTrace, RouteRequest, cluster, find_service, local_endpoints};
@@ -21,6 +21,8 @@ pub struct RoutedBackend {
     pub port: u16,
     /// The cluster that the route prefers.
     pub cluster: Option<ClusterName>,
+    /// The boundaries of the services that pass the call to it.
+    pub inherited: Vec<Boundary>,
 }
 
 /// A backend or a routing error, and the fraction of calls that get it.
@@ -34,6 +36,7 @@ pub fn backend_shares(snapshot: &Snapshot, request: &RouteRequest<'_>) -> Vec<Ba
         transport,
         port: selected.port,
         cluster: selected.cluster.cloned(),
+        inherited: super::boundary::of(snapshot, request.service).to_vec(),
     };
     let rule = find_service(snapshot, request.service, transport, request.port)
         .and_then(|parent| route::find_rule(snapshot, parent, request, &mut NoTrace));
@@ -74,7 +77,7 @@ pub fn cluster_shares(
     excluded: &[Excluded<'_>],
     now: Instant,
 ) -> Result<Vec<(ClusterName, f64)>, CallError> {
-    let RoutedBackend { service, transport, port, cluster: preferred } = backend;
+    let RoutedBackend { service, transport, port, cluster: preferred, inherited } = backend;
     let ctx = cluster::PickContext {
         snapshot,
         table,
@@ -85,6 +88,7 @@ pub fn cluster_shares(
         is_request: false,
         port: *port,
         preferred: preferred.as_ref(),
+        inherited,
         affinity: None,
         balancing: None,
         excluded,

@@ -1,6 +1,7 @@
 mod affinity;
 mod balancing;
 mod named;
+mod placement;
 mod properties;
 
 use crate::testing::transcript;

@@ -42,7 +42,11 @@ pub fn snapshot_view(snapshot: &Snapshot, edge: &EdgeTable, cluster: &ClusterNam
         if let Some(entry) = snapshot.access_audit.get(service) {
             view.access_audit.insert(local.clone(), renamed(entry));
         }
-        view.services.insert(local.clone(), service_entry(local, ports, cluster));
+        let mut entry = service_entry(local.clone(), ports, cluster);
+        if let Some(Access::Policies(access)) = snapshot.access.get(service) {
+            entry.failover.boundaries.clone_from(&access.guardrails.boundaries);
+        }
+        view.services.insert(local, entry);
     }
     view
 }
@@ -63,6 +67,9 @@ pub fn local_view(table: &LocalTable, edge: &EdgeTable) -> LocalTable {
     tls.client_certificate.clone_from(&edge.client_certificate);
     for service in edge.services.keys() {
         tls.ports.extend(table.tls.ports.get(service).map(|it| (service.to_local(), it.clone())));
+        if table.zones.same_zone.contains(service) {
+            Arc::make_mut(&mut view.zones).same_zone.insert(service.to_local());
+        }
         if let Some(endpoints) = table.services.get(service) {
             view.services.insert(service.to_local(), Arc::clone(endpoints));
         }

@@ -62,6 +62,9 @@ fn explain_names<'a>(
     if let Some(port) = request.port.filter(|port| !is_udp(port)) {
         choose::find_service(snapshot, service, Transport::Tcp, port)?;
     }
+    for boundary in &entry.failover.boundaries {
+        steps.step(Stage::Name, format_args!("{boundary}; other endpoints have no name"));
+    }
     if endpoint.is_none() {
         explain_pinning(entry, &request.from_cluster, steps);
     }

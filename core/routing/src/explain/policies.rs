@@ -151,6 +151,9 @@ pub(super) fn explain_fallback(
     steps.step(Stage::Cluster, format_args!("{}", refusal.text.replace(SEE_EXPLAIN, "")));
     steps.step(Stage::Fallback, format_args!("{what}, as set by the TrafficPolicy of `{service}`"));
     let Some(FallbackEntry::Service(service)) = configured else { return Ok((outcome, None)) };
+    for boundary in crate::choose::boundary::of(snapshot, operation.service) {
+        steps.step(Stage::Fallback, format_args!("{boundary}, also for the fallback"));
+    }
     // If the fallback cannot be tried, the caller gets the original error.
     let request = RouteRequest { service, ..*request };
     let (backend, port) = choose_backend(snapshot, &request, draw, steps).map_err(|_| refusal)?;

@@ -131,7 +131,7 @@ impl PeerCluster {
     pub(super) fn update_summaries(&mut self, summaries: &[HealthSummary], now: Instant) -> bool {
         let mut any_recovered = false;
         for summary in summaries {
-            let HealthSummary { service, port, healthy, total } = summary;
+            let HealthSummary { service, port, healthy, total, .. } = summary;
             let counts = HealthCounts { usable: (*healthy).min(*total), total: *total };
             let new = PortSummary { port: *port, counts, at: now, recovered_at: None };
             let mut known = self.summaries.get_mut(service).into_iter().flatten();

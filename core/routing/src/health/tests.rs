@@ -139,7 +139,7 @@ proptest! {
             let address = parse(&format!("10.0.0.{which}:80"));
             let rtt = Duration::from_millis(wait_ms / 10);
             let path = PathStats { rtt, pto: rtt * 3 };
-            let summaries = [HealthSummary { service: parse("b/s"), port: 80, healthy: 1, total: 2 }];
+            let summaries = [HealthSummary { service: parse("b/s"), port: 80, healthy: 1, total: 2, utilization_percent: None }];
             let endpoint = EndpointRef { service: &summaries[0].service, transport, address };
             let event = match what {
                 0 => HealthEvent::PeerConnected { peer, path },

@@ -1,10 +1,13 @@
 //! Calls in flight and latencies of a service's endpoints, for load balancing.
 
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use crate::limits;
+use crate::load_report::LoadReport;
 
 /// The load of a service's recently used endpoints. Allocates on the first call.
 #[derive(Debug, Clone, Default)]
@@ -29,6 +32,43 @@ pub struct EndpointLoad {
     latency_ns: AtomicU64,
     /// When the latency was recorded, as `used_at`.
     measured_at: AtomicU64,
+    /// The fraction of recent calls that it rejected or failed.
+    rejections: TimedValue,
+    weight: TimedValue,
+    utilization: TimedValue,
+    /// Since when it has reported a weight without a gap, as `used_at`.
+    reporting_since: AtomicU64,
+}
+
+/// A number, and when it was recorded.
+#[derive(Debug, Default)]
+struct TimedValue {
+    bits: AtomicU64,
+    /// One more than the nanoseconds since the table began; 0 while there is no value.
+    at: AtomicU64,
+}
+
+impl TimedValue {
+    fn set(&self, value: f64, now_ns: u64) {
+        self.bits.store(value.to_bits(), Relaxed);
+        self.at.store(now_ns.saturating_add(1), Relaxed);
+    }
+
+    fn with_age(&self, now_ns: u64) -> Option<(f64, Duration)> {
+        let age = now_ns.saturating_sub(self.at.load(Relaxed).checked_sub(1)?);
+        Some((f64::from_bits(self.bits.load(Relaxed)), Duration::from_nanos(age)))
+    }
+
+    fn newer_than(&self, age_max: Duration, now_ns: u64) -> Option<f64> {
+        self.with_age(now_ns).filter(|(_, age)| *age < age_max).map(|(value, _)| value)
+    }
+}
+
+pub(crate) fn endpoint_key(endpoint: SocketAddr) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    endpoint.hash(&mut hasher);
+    // Set the top bit, because round robin uses port numbers as keys.
+    hasher.finish() | 1 << 63
 }
 
 /// A call that counts as in flight until this is dropped.
@@ -56,6 +96,24 @@ impl EndpointStats {
         load.total.fetch_add(1, Relaxed);
         load.used_at.store(table.elapsed_ns(now), Relaxed);
         CountedCall { stats: self.clone(), index, since: now }
+    }
+
+    /// An endpoint's rejection rate, and the age of that measurement.
+    pub(crate) fn rejections(&self, load: &EndpointLoad, now: Instant) -> Option<(f64, Duration)> {
+        load.rejections.with_age(self.0.get()?.elapsed_ns(now))
+    }
+
+    /// `None` during the blackout period, and after the last report has expired.
+    pub(crate) fn reported_weight(&self, load: &EndpointLoad, now: Instant) -> Option<f64> {
+        let now_ns = self.0.get()?.elapsed_ns(now);
+        let reporting = now_ns.saturating_sub(load.reporting_since.load(Relaxed));
+        let weight = load.weight.newer_than(limits::LOAD_REPORT_EXPIRY, now_ns);
+        weight.filter(|_| Duration::from_nanos(reporting) >= limits::LOAD_REPORT_BLACKOUT)
+    }
+
+    pub(crate) fn utilization(&self, endpoint: SocketAddr, now: Instant) -> Option<f64> {
+        let load = self.load(endpoint_key(endpoint))?;
+        load.utilization.newer_than(limits::UTILIZATION_AGE_MAX, self.0.get()?.elapsed_ns(now))
     }
 
     /// An endpoint's latency, and the age of that measurement.
@@ -96,6 +154,9 @@ impl LoadTable {
         free.key.store(key, Relaxed);
         free.total.store(0, Relaxed);
         free.latency_ns.store(0, Relaxed);
+        for value in [&free.rejections, &free.weight, &free.utilization] {
+            value.at.store(0, Relaxed);
+        }
         index
     }
 }
@@ -126,6 +187,24 @@ impl CountedCall {
 
     pub(crate) fn elapsed(&self, now: Instant) -> Duration {
         now.saturating_duration_since(self.since)
+    }
+
+    pub(crate) fn record_rejections(&self, rate: f64, now: Instant) {
+        let Some(table) = self.stats.0.get() else { return };
+        table.loads[self.index].rejections.set(rate, table.elapsed_ns(now));
+    }
+
+    pub(crate) fn record_report(&self, report: &LoadReport, now: Instant) {
+        let Some(table) = self.stats.0.get() else { return };
+        let (load, now_ns) = (&table.loads[self.index], table.elapsed_ns(now));
+        if let Some(utilization) = report.utilization() {
+            load.utilization.set(utilization, now_ns);
+        }
+        let Some(weight) = report.weight() else { return };
+        if load.weight.newer_than(limits::LOAD_REPORT_EXPIRY, now_ns).is_none() {
+            load.reporting_since.store(now_ns, Relaxed);
+        }
+        load.weight.set(weight, now_ns);
     }
 
     pub(crate) fn record_latency(&self, latency: Duration, now: Instant) {

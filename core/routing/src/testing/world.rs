@@ -13,20 +13,22 @@ use rialto_types::duration;
 use rialto_types::id::{ClusterName, Revision, ServiceName};
 use rialto_types::local::{EndpointHealth, LocalCaller, LocalEndpoint, LocalTable};
 use rialto_types::report::{DeadPort, HealthSummary};
-use rialto_types::resource::cluster::{GatewayAddress, trust_domain};
+use rialto_types::resource::cluster::{EgressPrices, GatewayAddress, trust_domain};
 use rialto_types::resource::policy::{AccessAction, AccessOperation, OutlierDetection};
 use rialto_types::resource::route::{
     HeaderMatch, HttpMatch, PathMatch, PathMatchKind, Patterns, ValueMatchKind,
 };
 use rialto_types::resource::service::{ServicePort, Transport};
 use rialto_types::snapshot::{
-    Access, AccessEntry, ClusterEntry, CompiledPolicy, CompiledRule, CompiledSource, FailoverEntry,
-    FromPolicy, HeadlessEndpoint, NamesEntry, RouteEntry, RouteRule, ServiceEntry, Snapshot,
-    SnapshotEntry, TrafficEntry, WeightedBackend,
+    Access, AccessEntry, Boundary, ClusterEntry, CompiledPolicy, CompiledRule, CompiledSource,
+    FailoverEntry, FromPolicy, HeadlessEndpoint, NamesEntry, RouteEntry, RouteRule, ServiceEntry,
+    Snapshot, SnapshotEntry, TrafficEntry, WeightedBackend,
 };
 
 use crate::health::check::ActiveHealthCheck;
-use crate::health::{EndpointOutcome, EndpointRef, Health, HealthEvent, PathStats, PeerRef};
+use crate::health::{
+    EndpointOutcome, EndpointRef, GatewayZones, Health, HealthEvent, PathStats, PeerRef,
+};
 use crate::limits;
 use crate::runtime::{GatewayView, Runtime};
 use words::Words;
@@ -57,6 +59,7 @@ impl World {
             callers: Arc::default(),
             usage: BTreeMap::new(),
             unidentified: Default::default(),
+            zones: Default::default(),
         };
         let snapshot = Snapshot::from_entries(Revision::new(1, 7), []);
         let health = Health::default();
@@ -91,6 +94,9 @@ impl World {
             "balance" => self.balance(&mut words),
             "capacity" => self.capacity(&mut words),
             "treat" => self.set_traffic_entry(&mut words),
+            "zone" => self.zone(&mut words),
+            "boundary" => self.boundary(&mut words),
+            "reports" => self.report_load(&mut words),
             "table" => self.apply_table(),
             "at" => self.now = self.start + duration(words.next()),
             "summary" => self.summary(&mut words),
@@ -128,12 +134,44 @@ impl World {
         self.snapshot.insert(SnapshotEntry::Names(NamesEntry::new(cluster, namespaces)));
     }
 
-    /// `cluster NAME [region=R] [gateways=ID@ADDRESS,...] [drained]`
+    /// `zone OWN [gateways=ZONE,...]`
+    fn zone(&mut self, words: &mut Words<'_>) {
+        let all: Vec<_> = words.list("gateways").map(parse).collect();
+        self.health.zones = GatewayZones::new(Some(&parse(words.next())), all.iter());
+    }
+
+    /// `boundary NS/NAME [only=A,B] [sameRegion]`
+    fn boundary(&mut self, words: &mut Words<'_>) {
+        let service: ServiceName = parse(words.next());
+        let only = words.option("only").map(|list| list.split(',').map(parse).collect());
+        let boundary = Boundary {
+            source: "Guardrail data".into(),
+            only,
+            same_region: words.flag("sameRegion"),
+        };
+        let entry = self.snapshot.services.get_mut(&service).expect("a service");
+        entry.failover.boundaries = vec![boundary.clone()];
+        let mut access = AccessEntry::new(service, Vec::new());
+        access.guardrails.boundaries.push(boundary);
+        self.snapshot.insert(SnapshotEntry::Access(access));
+    }
+
+    /// `cluster NAME [region=R] [gateways=ID@ADDRESS[/ZONE],...] [drained] [prices=REGION:N,...]`
     fn cluster(&mut self, words: &mut Words<'_>) {
         let name: ClusterName = parse(words.next());
         let gateways = words.list("gateways").map(|text| {
             let (id, address) = text.split_once('@').expect("ID@ADDRESS");
-            GatewayAddress { id: parse(id), address: parse(address), tcp: None }
+            let (address, zone) = address.split_once('/').unwrap_or((address, ""));
+            GatewayAddress {
+                id: parse(id),
+                address: parse(address),
+                tcp: None,
+                zone: zone.parse().ok(),
+            }
+        });
+        let prices = words.list("prices").map(|text| {
+            let (region, price) = text.split_once(':').expect("REGION:PRICE");
+            (region.into(), parse::<f64>(price).try_into().expect("a price"))
         });
         self.snapshot.insert(SnapshotEntry::Cluster(ClusterEntry {
             trust_domain: trust_domain(&name),
@@ -143,12 +181,14 @@ impl World {
             relay: false,
             region: words.option("region").map(Into::into),
             name,
+            egress_prices: EgressPrices(prices.collect()),
         }));
         self.health.handle_snapshot(&self.snapshot);
     }
 
     /// `service NS/NAME ports=[NAME:]PORT/PROTOCOL,... clusters=NAME[:PORT+PORT],... [vips=IP,...]
-    /// [order=A,B] [policy=NAME] [factor=PERCENT] [headless] [udp=NAME:PORT@A+B,...] [sticky]`
+    /// [order=A,B] [policy=NAME] [factor=PERCENT] [headless] [udp=NAME:PORT@A+B,...] [sticky]
+    /// [cheapest]`
     fn service(&mut self, words: &mut Words<'_>) {
         let name: ServiceName = parse(words.next());
         let ports: Vec<ServicePort> = words.list("ports").map(words::port).collect();
@@ -172,6 +212,8 @@ impl World {
                 order: words.list("order").map(parse).collect(),
                 overprovisioning_percent: factor
                     .unwrap_or(limits::OVERPROVISIONING_PERCENT_DEFAULT),
+                cheapest: words.flag("cheapest"),
+                boundaries: Vec::new(),
             },
             stateful: Default::default(),
         }));
@@ -191,7 +233,7 @@ impl World {
     }
 
     /// `endpoint NS/NAME ADDRESS PORT=PORT,... [udp=PORT=PORT,...] [healthy | unhealthy]
-    /// [host=NAME]`
+    /// [host=NAME] [zone=ZONE] [weight=N]`
     fn endpoint(&mut self, words: &mut Words<'_>) {
         let service: ServiceName = parse(words.next());
         let address = parse(words.next());
@@ -205,8 +247,15 @@ impl World {
         let hostname = words.option("host").map(parse);
         let stored = self.table.services.entry(service).or_default();
         let others = stored.iter().filter(|endpoint| endpoint.address != address).cloned();
-        let own =
-            LocalEndpoint { address, ports, udp_ports, health, hostname, zone: None, weight: None };
+        let own = LocalEndpoint {
+            address,
+            ports,
+            udp_ports,
+            health,
+            hostname,
+            zone: words.option("zone").map(parse),
+            weight: words.option("weight").map(parse),
+        };
         let mut endpoints: Vec<LocalEndpoint> = others.chain([own]).collect();
         endpoints.sort();
         *stored = endpoints.into();
@@ -344,13 +393,19 @@ impl World {
         self.health.handle_policies(&self.snapshot, &self.table);
     }
 
-    /// `summary CLUSTER NS/NAME PORT HEALTHY/TOTAL`
+    /// `summary CLUSTER NS/NAME PORT HEALTHY/TOTAL [used=PERCENT]`
     fn summary(&mut self, words: &mut Words<'_>) {
         let cluster: ClusterName = parse(words.next());
         let service = parse(words.next());
         let port = parse(words.next());
         let (healthy, total) = words.next().split_once('/').expect("HEALTHY/TOTAL");
-        let summary = HealthSummary { service, port, healthy: parse(healthy), total: parse(total) };
+        let summary = HealthSummary {
+            service,
+            port,
+            healthy: parse(healthy),
+            total: parse(total),
+            utilization_percent: words.option("used").map(parse),
+        };
         let event = HealthEvent::Summaries { cluster: &cluster, summaries: &[summary] };
         self.health.observe(event, self.now);
     }

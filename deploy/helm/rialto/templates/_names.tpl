@@ -50,6 +50,17 @@ imagePullSecrets: {{ toJson . }}
 {{- with $values.topologySpreadConstraints }}
 topologySpreadConstraints: {{ toJson . }}
 {{- else }}
+{{- /* A constraint on zones would disable the one on nodes, where nodes have no zone. */}}
+{{- if not $values.affinity }}
+affinity:
+  podAntiAffinity:
+    preferredDuringSchedulingIgnoredDuringExecution:
+    - weight: 100
+      podAffinityTerm:
+        topologyKey: topology.kubernetes.io/zone
+        labelSelector:
+          matchLabels: {{- include "rialto.selector" . | nindent 12 }}
+{{- end }}
 topologySpreadConstraints:
 - maxSkew: 1
   topologyKey: kubernetes.io/hostname

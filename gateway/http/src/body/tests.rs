@@ -14,6 +14,34 @@ fn bodies_end_according_to_their_framing() {
 }
 
 #[test]
+fn a_load_report_is_taken_out_of_the_trailers_however_the_body_is_split() {
+    let trailers = "endpoint-load-metrics: TEXT cpu_utilization=0.5\r\ngrpc-status: 0\r\n";
+    let mut framed = frames::FrameEncoder::default();
+    framed.push_data(b"body");
+    framed.push_end(trailers.as_bytes());
+    let chunked = Bytes::from(format!("4\r\nbody\r\n0\r\n{trailers}\r\n"));
+    let bodies =
+        [(Framing::Frames(None), framed.pop().expect("small")), (Framing::Chunked, chunked)];
+    for (framing, body) in bodies {
+        for size in 1..=body.len() {
+            let (mut relayed, mut data) = (Chunks::default(), Chunks::default());
+            let mut relay = BodyDecoder::prevalidated(framing, BodyOutput::AsReceived);
+            relay.extract_load_report();
+            for piece in body.chunks(size) {
+                relay.decode(&mut body.slice_ref(piece), &mut relayed).expect("valid");
+            }
+            assert_eq!(relay.load_report().and_then(LoadReport::utilization), Some(0.5));
+            let mut client = BodyDecoder::prevalidated(framing, BodyOutput::DataOnly);
+            while let Some(mut chunk) = relayed.pop() {
+                client.decode(&mut chunk, &mut data).expect("valid");
+            }
+            assert_eq!(data.as_mut_slice().concat(), b"body");
+            assert_eq!((client.trailers().count(), client.grpc_status()), (1, Some(0)));
+        }
+    }
+}
+
+#[test]
 fn ambiguous_chunk_lines_are_rejected() {
     let cases: &[(&str, CodecError)] = &[
         ("\r\n", CodecError::ChunkSize),

@@ -1,5 +1,8 @@
 //! Trailers: their syntax, and which names HTTP/1.1 allows (RFC 9112 section 7.1.2).
 
+use bytes::BytesMut;
+use rialto_routing::load_report::LoadReport;
+
 use crate::error::CodecError;
 use crate::head::{is_token, neutral};
 
@@ -40,6 +43,18 @@ pub(super) fn entries(section: &[u8]) -> impl Iterator<Item = (&[u8], &[u8])> {
         let colon = line.iter().position(|&byte| byte == b':')?;
         Some((&line[..colon], line[colon + 1..].trim_ascii()))
     })
+}
+
+/// Removes the load reports from a validated section, and returns the last.
+pub(super) fn take_load_report(section: &mut BytesMut) -> LoadReport {
+    let mut report = LoadReport::default();
+    for line in std::mem::take(section).split_inclusive(|&byte| byte == b'\n') {
+        match entries(line).find_map(|(name, value)| LoadReport::from_header(name, value)) {
+            Some(found) => report = found,
+            None => section.extend_from_slice(line),
+        }
+    }
+    report
 }
 
 fn checked_name(line: &[u8]) -> Result<&[u8], CodecError> {

@@ -9,6 +9,7 @@ use bytes::Buf as _;
 use rialto_gateway_http::body::BodyDecoder;
 use rialto_gateway_http::chunks::Chunks;
 use rialto_gateway_http::error::CodecError;
+use rialto_gateway_io::clock;
 
 use super::{ExchangeError, ExchangeProgress, RequestOptions, Truncation, try_read_more};
 use crate::http::transport::{ChunkSink, ChunkSource};
@@ -41,6 +42,9 @@ impl BodyRelay<'_> {
         client: &mut impl ChunkSink,
         progress: &ExchangeProgress,
     ) -> Result<(), ExchangeError> {
+        if self.observer.and_then(Observer::report_reader).is_some() {
+            self.body.extract_load_report();
+        }
         loop {
             self.decode(progress)?;
             let mut arrived = None;
@@ -109,6 +113,11 @@ impl BodyRelay<'_> {
         progress: &ExchangeProgress,
         request: &RequestOptions<'_>,
     ) {
+        if let Some(report) = self.body.load_report()
+            && let Some(reader) = self.observer.and_then(Observer::report_reader)
+        {
+            reader.record_report(report, clock::coarse());
+        }
         let (status, truncation) = self.started;
         let is_close_delimited = truncation == Truncation::NeedsReset;
         let may_upload_on =

@@ -77,8 +77,9 @@ impl Request<'_> {
             authorizer::request(options, asked, Some(self.downstream.address), body)?;
         propagation::inject(flow, &mut head);
         let caller = flow.caller.identity.as_ref();
+        let tables = self.tables.confined(flow.services(), service);
         let decision = ask(
-            (self.http, self.tables),
+            (self.http, &tables),
             rule,
             (service, port, options),
             (self.downstream.address, caller),
@@ -138,6 +139,7 @@ pub(crate) fn ask_for_policy(
 
     let (http, tables) = (Rc::clone(http), http.shared.tables.current());
     let (service, port) = (authorizer.service.clone(), authorizer.port.get());
+    let tables = tables.confined(flow.services(), &service);
     // Peers let a frontend assert no identity but its own.
     let identity = match &tables.frontend {
         Some(frontend) => frontend.caller().clone(),

@@ -88,7 +88,9 @@ impl<R: ChunkSource, W: ChunkSink> OutboundRequest<'_, '_, '_, '_, R, W> {
                 return Err(RequestAbort::Local(error.with_fallback(fixed)));
             }
         };
+        let confined = original.tables.confined(flow.services(), stage.service);
         let mut request = Request {
+            tables: &confined,
             first: Some(&stage),
             matched_headers: Vec::new(),
             providers: Vec::new(),

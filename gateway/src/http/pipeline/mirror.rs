@@ -34,6 +34,7 @@ fn send(mirror: &MirrorEntry, head: &RequestHead, request: &Request<'_>, ended: 
     }
     let snapshot = choose::mirror_snapshot(&tables.snapshot, &mirror.service);
     let tables = Rc::new(Tables { snapshot, ..Tables::clone(tables) });
+    let tables = tables.confined(ended.flow.services(), &mirror.service);
     let ClientInfo { address, opened, is_http2, .. } = downstream;
     let service = mirror.service.clone();
     let identity = downstream.identity.cloned();

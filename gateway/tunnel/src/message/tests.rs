@@ -11,6 +11,7 @@ fn summary() -> PeerMessage {
             port: 9080,
             healthy: 1,
             total: 2,
+            utilization_percent: None,
         }]
         .into(),
     }
@@ -108,5 +109,20 @@ async fn an_unchanged_summary_is_abbreviated_for_a_current_peer_and_expanded_by_
         for message in &sent {
             assert_eq!(reader.next().await.expect("valid").as_ref(), Some(message));
         }
+    }
+}
+
+#[tokio::test]
+async fn only_a_current_peer_gets_utilization() {
+    let PeerMessage::Summary { mut services } = summary() else { panic!("a summary") };
+    Arc::make_mut(&mut services)[0].utilization_percent = Some(90);
+    let sent = PeerMessage::Summary { services };
+    for (format, expected) in [(Format::EIGHTH, summary()), (Format::NINTH, sent.clone())] {
+        let (client, server) = connected(TransportKind::Tcp).await;
+        let (send, _recv) = client.open().await.expect("opens");
+        let mut writer = ControlWriter::new(send, format);
+        writer.write(&sent).await.expect("written");
+        let (_send, recv) = server.accept().await.expect("accepts");
+        assert_eq!(ControlReader::new(recv).next().await.expect("valid"), Some(expected));
     }
 }

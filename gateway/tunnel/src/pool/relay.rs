@@ -94,6 +94,27 @@ impl TunnelPool {
         self.inner.upkeep_due.notify_one();
     }
 
+    /// Moves connections away from these relays, wherever another one reaches the peer.
+    pub fn avoid_relays(&self, clusters: BTreeSet<ClusterName>) {
+        if *self.inner.avoided_relays.borrow() != clusters {
+            self.inner.avoided_relays.replace(clusters);
+            self.inner.upkeep_due.notify_one();
+        }
+    }
+
+    /// The clusters through which a new flow to this peer may pass.
+    #[inline]
+    pub fn relays_to(&self, peer: &PeerId) -> Vec<ClusterName> {
+        if self.inner.relays.borrow().is_empty() {
+            return Vec::new();
+        }
+        let peers = self.inner.peers.borrow();
+        let all = peers.get(peer).into_iter().flat_map(|peer| &peer.connections);
+        all.filter(|it| it.is_usable())
+            .filter_map(|it| Some(it.relay.as_ref()?.cluster.clone()))
+            .collect()
+    }
+
     /// Dials the peers without a lasting connection through a relay, and retires the relayed
     /// connections that a better one has replaced. A stopping relay stays in use until then.
     pub(super) fn update_relayed(&self) {
@@ -101,6 +122,10 @@ impl TunnelPool {
         let is_open = |relay: &PeerId| relays.iter().any(|(open, _)| open == relay);
         let is_lasting =
             |it: &PeerConnection| it.is_current() && it.relay.as_ref().is_none_or(is_open);
+        let avoided = self.inner.avoided_relays.borrow();
+        let is_welcome = |relay: &PeerId| !avoided.contains(&relay.cluster);
+        let is_final =
+            |it: &PeerConnection| is_lasting(it) && it.relay.as_ref().is_none_or(is_welcome);
         let now = Instant::now();
         for (id, peer) in self.inner.peers.borrow_mut().iter_mut() {
             // The peer retires those that it has dialled, when its own workers can do without.
@@ -113,11 +138,15 @@ impl TunnelPool {
                 .any(|it| it.is_direct() && it.is_current() && !it.is_suspect())
             {
                 peer.retire_if(is_own);
-            } else if peer.connections.iter().any(is_lasting) {
-                peer.retire_if(|it| is_own(it) && !is_lasting(it));
+            } else if peer.connections.iter().any(is_final) {
+                peer.retire_if(|it| is_own(it) && !is_final(it));
             } else if peer.address.is_some() && peer.relay.next_dial.is_some_and(|at| at <= now) {
-                let others: Vec<_> =
+                let mut others: Vec<_> =
                     relays.iter().filter(|(it, _)| it.cluster != id.cluster).collect();
+                if peer.connections.iter().any(is_lasting) {
+                    peer.retire_if(|it| is_own(it) && !is_lasting(it));
+                    others.retain(|(it, _)| is_welcome(it));
+                }
                 let turn = usize::from(peer.relay.first_relay) + peer.relay.failures;
                 let Some(index) = turn.checked_rem(others.len()) else { continue };
                 peer.relay.next_dial = None;

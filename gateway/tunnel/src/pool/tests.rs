@@ -82,7 +82,12 @@ impl Gateway {
     }
 
     fn advertised(&self) -> GatewayAddress {
-        GatewayAddress { id: self.id.gateway.clone(), address: self.address(), tcp: None }
+        GatewayAddress {
+            id: self.id.gateway.clone(),
+            address: self.address(),
+            tcp: None,
+            zone: None,
+        }
     }
 
     fn dial(&self, other: &Self) {
@@ -216,6 +221,7 @@ async fn health_summaries_reach_current_and_future_peers() {
                 port: 9080,
                 healthy,
                 total: 3,
+                utilization_percent: None,
             }]
         };
         west.pool.publish_summary(services(2), Vec::new());

@@ -266,3 +266,18 @@ test('everybody is an explicit choice, and the review says who gains access', as
   await press('Save');
   await waitFor(() => expect(writes[0]?.body).toEqual(allow({ everybody: true })));
 });
+
+test('the failover form keeps an order by price and a boundary', async () => {
+  const policy = (only: string[], resourceVersion?: string): Document => ({
+    apiVersion: 'rialto.dev/v1alpha1',
+    kind: 'FailoverPolicy',
+    metadata: { namespace: 'books', name: 'reviews', resourceVersion },
+    spec: { targetRefs: [{ ...SERVICE_REF, name: 'reviews' }], order: 'Cheapest', sameRegion: true, only },
+  });
+  const writes = edit(policy(['east'], '1.4'), policy(['east'], '1.4'));
+  await fill('Only these clusters', 'east, west');
+  await press('Review…');
+  await press('Save');
+  await screen.findByText(/Done, as revision/);
+  expect(writes.map((it) => it.body)).toEqual([policy(['east', 'west'])]);
+});

@@ -391,6 +391,8 @@ function AccessRule({ rule }: { rule: Path }) {
 
 export function FailoverPolicyForm() {
   const clusters = useNames('Cluster');
+  const { value, set } = useForm();
+  const isCheapest = getIn(value, ['spec', 'order']) === 'Cheapest';
   return (
     <>
       <Targets field="targetRefs" />
@@ -398,11 +400,32 @@ export function FailoverPolicyForm() {
         title="Failover order"
         help="The caller’s own cluster always comes first. Clusters that are not listed come last."
       >
-        <ListField path={['spec', 'order']} noun="cluster" blank="" isOrdered>
-          {(path, index) => (
-            <TextField path={path} label={`Choice ${index + 1}`} options={clusters} />
-          )}
-        </ListField>
+        <Switch
+          label="Cheapest first, by the clusters’ prices"
+          checked={isCheapest}
+          onChange={() => set(['spec', 'order'], isCheapest ? undefined : 'Cheapest')}
+        />
+        {!isCheapest && (
+          <ListField path={['spec', 'order']} noun="cluster" blank="" isOrdered>
+            {(path, index) => (
+              <TextField path={path} label={`Choice ${index + 1}`} options={clusters} />
+            )}
+          </ListField>
+        )}
+      </Section>
+      <Section title="Boundary" help="Calls fail rather than go anywhere else.">
+        <WordsField
+          path={['spec', 'only']}
+          label="Only these clusters"
+          placeholder="Any cluster"
+          options={clusters}
+          matchAll="Allow any cluster"
+        />
+        <Switch
+          label="Stay in the caller’s region"
+          checked={getIn(value, ['spec', 'sameRegion']) === true}
+          onChange={(event) => set(['spec', 'sameRegion'], event.currentTarget.checked || undefined)}
+        />
       </Section>
       <ClusterWeights clusters={clusters} />
     </>

@@ -53,7 +53,13 @@ fn snapshot(headless: Option<Vec<HeadlessEndpoint>>, traits: ImportProperties) -
             .map(|port| UdpServicePort { name: None, port: port.port, clusters: Vec::new() })
             .collect(),
         client_affinity: false,
-        failover: FailoverEntry { policy: None, order: Vec::new(), overprovisioning_percent: 140 },
+        failover: FailoverEntry {
+            policy: None,
+            order: Vec::new(),
+            overprovisioning_percent: 140,
+            cheapest: false,
+            boundaries: Vec::new(),
+        },
         stateful: Default::default(),
     };
     let import = ImportEntry {

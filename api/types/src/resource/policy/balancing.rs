@@ -9,8 +9,11 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::is_header_name;
+use crate::format::Format;
 use crate::id::ClusterName;
-use crate::resource::validate::{FieldError, check_count, check_max_duration, invalid};
+use crate::resource::validate::{
+    FieldError, check_count, check_max_duration, check_number, invalid,
+};
 use crate::{duration, limits};
 
 /// How calls are balanced over a service's endpoints in one cluster.
@@ -34,6 +37,25 @@ pub struct LoadBalancing {
     #[serde(with = "duration")]
     #[schemars(with = "duration::Text")]
     pub failback: Duration,
+    /// Whether calls stay in their zone. By default the Service's `trafficDistribution` decides;
+    /// without one, it is `Balanced` for `algorithm: Random` over TCP, and otherwise `Ignore`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub zones: Option<ZonePreference>,
+    /// With `algorithm: BackendUtilization`, the mean utilization above which a cluster's requests
+    /// spill over to other clusters; 80 by default.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub spillover_percent: Option<u32>,
+}
+
+/// How much a gateway prefers endpoints and gateways in its own zone.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum ZonePreference {
+    /// Up to the zone's share of the usable endpoints.
+    Balanced,
+    /// For all calls, while the zone has a usable endpoint.
+    Strict,
+    /// Not at all.
+    Ignore,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -49,6 +71,8 @@ pub enum Algorithm {
     PeakEwma,
     /// The same endpoint for the same hash key.
     ConsistentHash,
+    /// In proportion to the capacity that endpoints report in their responses (ORCA).
+    BackendUtilization,
 }
 
 impl Default for LoadBalancing {
@@ -64,13 +88,37 @@ impl LoadBalancing {
         cookie: None,
         slow_start: Duration::ZERO,
         failback: limits::FAILBACK_DEFAULT,
+        zones: None,
+        spillover_percent: None,
     };
+
+    /// The utilization in percent above which requests spill over; `None` if they never do.
+    pub fn spillover_above(&self) -> Option<u32> {
+        let percent = self.spillover_percent.unwrap_or(limits::SPILLOVER_PERCENT_DEFAULT);
+        (self.algorithm == Algorithm::BackendUtilization).then_some(percent)
+    }
+
+    pub(crate) fn format(&self) -> Format {
+        let is_ninth = self.zones.is_some() || self.algorithm == Algorithm::BackendUtilization;
+        if is_ninth { Format::NINTH } else { Format::SIXTH }
+    }
+
+    /// `LeastRequest` also sends more to faster endpoints.
+    pub(crate) fn reduce_to_format_8(&mut self) {
+        (self.zones, self.spillover_percent) = (None, None);
+        if self.algorithm == Algorithm::BackendUtilization {
+            self.algorithm = Algorithm::LeastRequest;
+        }
+    }
 
     /// Whether it balances per request, and so needs HTTP parsing.
     pub fn needs_http(&self) -> bool {
         match self.algorithm {
             Algorithm::Random => false,
-            Algorithm::RoundRobin | Algorithm::LeastRequest | Algorithm::PeakEwma => true,
+            Algorithm::RoundRobin
+            | Algorithm::LeastRequest
+            | Algorithm::PeakEwma
+            | Algorithm::BackendUtilization => true,
             Algorithm::ConsistentHash => self.header.is_some() || self.cookie.is_some(),
         }
     }
@@ -90,6 +138,17 @@ impl LoadBalancing {
         if self.header.is_some() && self.cookie.is_some() {
             let reason = "cannot be combined with `header`; remove one of them";
             return invalid("spec.balancing.cookie", reason);
+        }
+        if is_hash && self.zones.is_some_and(|zones| zones != ZonePreference::Ignore) {
+            let reason = "does nothing with `algorithm: ConsistentHash`; remove one of them";
+            return invalid("spec.balancing.zones", reason);
+        }
+        if let Some(percent) = self.spillover_percent {
+            let field = "spec.balancing.spilloverPercent";
+            if self.algorithm != Algorithm::BackendUtilization {
+                return invalid(field, "does nothing without `algorithm: BackendUtilization`");
+            }
+            check_number(field, percent, 1, 1_000)?;
         }
         check_max_duration("spec.balancing.slowStart", self.slow_start, limits::RAMP_MAX)?;
         check_max_duration("spec.balancing.failback", self.failback, limits::RAMP_MAX)

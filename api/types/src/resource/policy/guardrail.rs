@@ -7,7 +7,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use super::{RateLimit, add_sources, names_everybody, sources};
 use crate::format::Format;
-use crate::id::{GatewayName, ResourceName};
+use crate::id::{ClusterName, GatewayName, ResourceName};
 use crate::limits;
 use crate::rbac::Scope;
 use crate::resource::spec::{Reference, References, ResourceSpec};
@@ -37,6 +37,12 @@ pub struct GuardrailSpec {
     /// Denies callers outside a service's tenant, whatever its ALLOW policies say.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub isolation: Option<TenantIsolation>,
+    /// The only clusters that may serve or relay the calls, even if none of them can.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub only: Vec<ClusterName>,
+    /// Calls never leave their caller's region. A cluster without a region is one of its own.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub same_region: bool,
     /// The circuit breaker of a service that has none, and the maximum for one that has.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub breaker: Option<BreakerLimits>,
@@ -73,6 +79,13 @@ pub struct BreakerLimits {
     pub max_connections: Option<NonZeroU32>,
 }
 
+impl GuardrailSpec {
+    /// Whether it restricts where calls may go.
+    pub fn has_boundary(&self) -> bool {
+        !self.only.is_empty() || self.same_region
+    }
+}
+
 impl ResourceSpec for GuardrailSpec {
     fn check(&self) -> Result<(), FieldError> {
         let Self { scope, deny_by_default, isolation, breaker, limits: rates, .. } = self;
@@ -84,15 +97,18 @@ impl ResourceSpec for GuardrailSpec {
         let denies = *deny_by_default
             || self.require_callers
             || self.require_certificate
+            || self.has_boundary()
             || self.gateways.is_some();
         if !denies && isolation.is_none() && breaker.is_none() && rates.is_empty() {
             let reason = "does nothing; set `denyByDefault`, `requireCallers`, `gateways`, \
-                          `requireCertificate`, `isolation`, `breaker` or `limits`";
+                          `requireCertificate`, `isolation`, `only`, `sameRegion`, `breaker` or \
+                          `limits`";
             return invalid("spec", reason);
         }
         if *breaker == Some(BreakerLimits::default()) {
             return invalid("spec.breaker", "sets no limit; set `maxRequests` or `maxConnections`");
         }
+        check_count("spec.only", self.only.len(), 0, limits::CLUSTERS_MAX)?;
         let gateways = self.gateways.as_ref().map_or(0, Vec::len);
         check_count("spec.gateways", gateways, 0, limits::POLICY_RULES_MAX)?;
         let exceptions = isolation.as_ref().map_or(0, |it| it.except_workspaces.len());
@@ -103,6 +119,7 @@ impl ResourceSpec for GuardrailSpec {
     fn format(&self) -> Format {
         let is_ninth = self.require_callers
             || self.require_certificate
+            || self.has_boundary()
             || self.gateways.is_some()
             || self.limits.iter().any(|limit| names_everybody(&limit.from));
         if is_ninth { Format::NINTH } else { Format::EIGHTH }
@@ -111,6 +128,7 @@ impl ResourceSpec for GuardrailSpec {
     fn references(&self, found: &mut References<'_>) {
         found.add("spec.scope", Reference::Guarded(self.scope.clone()));
         found.add_scope("spec.scope", &self.scope);
+        found.add_all("spec.only", &self.only, Reference::Cluster);
         if let Some(TenantIsolation { except_workspaces }) = &self.isolation {
             let field = "spec.isolation.exceptWorkspaces";
             found.add_all(field, except_workspaces, Reference::Workspace);

@@ -110,7 +110,9 @@ impl ResourceSpec for TrafficPolicySpec {
             balancing,
             capacity,
         } = self;
-        if self.sources().iter().any(|(_, source)| source.everybody) {
+        if self.sources().iter().any(|(_, source)| source.everybody)
+            || balancing.as_ref().is_some_and(|it| it.format() == Format::NINTH)
+        {
             return Format::NINTH;
         }
         if retry_budget.is_some()

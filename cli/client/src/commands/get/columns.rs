@@ -122,7 +122,10 @@ fn kind_columns(kind: Kind) -> Vec<Column> {
         }
         Kind::FailoverPolicy => vec![
             column("TARGETS", |item, _| join_names(&item.spec["targetRefs"])),
-            column("ORDER", |item, _| join_strings(&item.spec["order"])),
+            column("ORDER", |item, _| match item.spec["order"].as_str() {
+                Some(word) => word.into(),
+                None => join_strings(&item.spec["order"]),
+            }),
             wide_column("WEIGHTS", |item, _| {
                 let weights = item.spec["weights"].as_object().into_iter().flatten();
                 let weights = weights.map(|(cluster, weight)| format!("{cluster}={weight}"));
@@ -193,6 +196,8 @@ fn guardrail_columns() -> Vec<Column> {
                 "requireCertificate",
                 "isolation",
                 "gateways",
+                "only",
+                "sameRegion",
                 "breaker",
                 "limits",
             ]

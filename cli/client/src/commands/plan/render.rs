@@ -5,11 +5,12 @@ use std::time::Duration;
 use rialto_types::api::WriteOutcome;
 use rialto_types::api::plan::{
     CaveatKind, DenialExtent, DeniedCaller, Impact, ObservedCaller, Plan, PlannedObject,
-    PredictedFailure, PredictedLoad, RateChange, Rehearsal, StrandedService, TrafficMove,
+    PredictedFailure, PredictedLoad, PredictedTransfer, RateChange, Rehearsal, StrandedService,
+    TrafficMove,
 };
 use rialto_types::duration;
 
-use crate::commands::{apply, diff};
+use crate::commands::{apply, diff, top};
 use crate::limits;
 use crate::print::{OutputFormat, Style, TextTable, one_line, pluralize};
 
@@ -57,6 +58,10 @@ fn impact(impact: &Impact, format: OutputFormat, style: Style) -> String {
     });
     out.add("Traffic that moves, in requests a second", &impact.moves, |it| moves(it, style));
     out.add("Load, in requests a second", &impact.loads, |it| loads(it, style));
+    if format == OutputFormat::Wide || impact.transfers.iter().any(|it| it.cost_per_month.is_some())
+    {
+        out.add("Data between regions, in bytes a second", &impact.transfers, transfers);
+    }
     out.add("Callers that would be denied", &impact.denials, |it| lines(it, style, denial));
     out.add("Calls that would fail", &impact.failures, |it| lines(it, style, failure));
     out.add("Services left without a cluster", &impact.stranded, |it| lines(it, style, stranded));
@@ -151,6 +156,20 @@ fn loads(loads: &[PredictedLoad], style: Style) -> String {
             rate(after),
             capacity.map(|capacity| capacity.to_string()).unwrap_or_default(),
             used.unwrap_or_default(),
+        ]);
+    }
+    table.render()
+}
+
+fn transfers(transfers: &[PredictedTransfer]) -> String {
+    let mut table = TextTable::new(&["FROM", "TO", "BEFORE", "AFTER", "COST/MONTH"]);
+    for PredictedTransfer { from, to, bytes_per_second, cost_per_month } in transfers {
+        table.add_row(vec![
+            from.to_string(),
+            to.to_string(),
+            top::format_bytes(bytes_per_second.before),
+            top::format_bytes(bytes_per_second.after),
+            cost_per_month.map_or("?".into(), |it| format!("{:.2} → {:.2}", it.before, it.after)),
         ]);
     }
     table.render()

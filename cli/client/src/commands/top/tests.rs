@@ -9,6 +9,7 @@ fn flow(from: &str, service: Option<&str>, to: Option<&str>, rates: Option<Rates
         service: service.map(|name| name.parse().expect("valid")),
         to: to.map(|name| name.parse().expect("valid")),
         rates,
+        cost_per_month: None,
     }
 }
 

@@ -12,6 +12,7 @@ use rialto_types::resource::cluster::ImportMode;
 use rialto_types::snapshot::SnapshotEntry;
 
 use super::Compilation;
+use crate::compile::boundary;
 use crate::state::ClusterView;
 
 impl Compilation {
@@ -35,7 +36,10 @@ impl Compilation {
     /// An AccessPolicy is sent ahead, so that a new Service is never served without it.
     pub(super) fn edges_need(&self, cluster: &ClusterView<'_>, service: &ServiceName) -> bool {
         let has_policy = || match self.access.get(service).map(|it| &*it.entry) {
-            Some(SnapshotEntry::Access(entry)) => !entry.policies.is_empty(),
+            Some(SnapshotEntry::Access(entry)) => {
+                !entry.policies.is_empty()
+                    || boundary::of_policies(&self.state, service).next().is_some()
+            }
             Some(_) | None => false,
         };
         self.state.covers_edges()

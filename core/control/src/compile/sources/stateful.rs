@@ -46,7 +46,9 @@ pub(super) fn headless_endpoints(
     addresses: &ServiceAddresses,
 ) -> Vec<HeadlessEndpoint> {
     let mut endpoints = Vec::with_capacity(definition.endpoints.len());
-    for endpoint in &definition.endpoints {
+    for endpoint in
+        definition.endpoints.iter().filter(|it| !addresses.forbidden.contains(&it.cluster))
+    {
         let is_remote = addresses.cluster.as_ref().is_some_and(|own| *own != endpoint.cluster);
         if !is_remote || !definition.endpoint_ip_clusters.contains(&endpoint.cluster) {
             endpoints.push(endpoint.clone());

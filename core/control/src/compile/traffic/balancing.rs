@@ -65,7 +65,14 @@ fn unused_setting(balancing: &LoadBalancing, features: ServiceFeatures) -> Optio
             let reason = "no HTTP port, and this applies only to HTTP requests";
             Some((format!("spec.balancing.{field}"), reason.into(), HTTP_HINT))
         }
-        Algorithm::RoundRobin | Algorithm::LeastRequest | Algorithm::PeakEwma => {
+        Algorithm::BackendUtilization if !features.has_http => {
+            let reason = "no HTTP port, and load reports are read from HTTP responses";
+            Some((algorithm, reason.into(), HTTP_HINT))
+        }
+        Algorithm::RoundRobin
+        | Algorithm::LeastRequest
+        | Algorithm::PeakEwma
+        | Algorithm::BackendUtilization => {
             if features.has_affinity {
                 let reason = "`sessionAffinity: ClientIP`, which pins each caller to one endpoint";
                 return Some((algorithm, reason.into(), "remove one of the two"));

@@ -129,9 +129,9 @@ impl State {
         let referrers = self.referrers(&Reference::Service(service.clone()));
         let policies = referrers.filter_map(|resource| {
             let Spec::FailoverPolicy(spec) = &resource.spec else { return None };
-            Some(((resource.metadata.created_at, &resource.metadata.name), &spec.order))
+            Some(((resource.metadata.created_at, &resource.metadata.name), spec.order.clusters()))
         });
-        let order = policies.min().map(|(_, order)| order.as_slice()).unwrap_or_default();
+        let order = policies.min().map(|(_, order)| order).unwrap_or_default();
         let Some(first) = order.first() else { return Some(recorded.clone()) };
         let exporters = recorded.local.iter().chain([&recorded.cluster]);
         let local = exporters.filter(|it| !order.contains(it));

@@ -207,7 +207,11 @@ impl Objects {
         } else if let Spec::FailoverPolicy(policy) = spec {
             targets = &policy.target_refs;
             let backends = policy.weights.len() * limits::COMPILED_RULE_BYTES;
-            usage.bytes = json_bytes(&policy.order) + backends;
+            let has_boundary = policy.same_region || !policy.only.is_empty();
+            // Both the service's entry and its access entry have it.
+            let boundary = 2 * (json_bytes(&policy.only) + limits::COMPILED_RULE_BYTES);
+            usage.bytes =
+                json_bytes(&policy.order) + backends + usize::from(has_boundary) * boundary;
         } else if let Spec::Guardrail(guardrail) = spec {
             let sources = self.source_bytes(guardrail.limits.iter().flat_map(|it| &it.from));
             usage.bytes = (json_bytes(guardrail) + sources) * limits::GUARDRAIL_SERVICES_ASSUMED;

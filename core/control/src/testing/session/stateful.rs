@@ -48,6 +48,7 @@ impl StateFixture {
             callers,
             usage,
             unidentified: Default::default(),
+            zones: Default::default(),
         };
         let view = LocalView { table, health: &Default::default() };
         let explained = explain(snapshot, Some(view), &request, (World::new().now, self.now), 0);

@@ -93,7 +93,12 @@ impl PlanFixture {
         for (cluster, calls) in &self.traffic {
             let entries = calls.iter().map(|(key, requests)| TrafficRecord {
                 key: key.clone(),
-                counts: TrafficCounts { requests: *requests, ..TrafficCounts::default() },
+                counts: TrafficCounts {
+                    requests: *requests,
+                    bytes_from_client: *requests * 1_024,
+                    bytes_to_client: *requests * 9_216,
+                    ..TrafficCounts::default()
+                },
             });
             let span_ms = SPAN_SECONDS * 1_000;
             let report = TrafficReport { epoch: 1, end_ms: span_ms, span_ms, ..Default::default() };
@@ -114,7 +119,13 @@ impl PlanFixture {
             let (service, port) = port.split_once(':').expect("SERVICE:PORT");
             let (healthy, total) = counts.split_once('/').expect("HEALTHY/TOTAL");
             let (healthy, total) = (parse(healthy), parse(total));
-            HealthSummary { service: parse(service), port: parse(port), healthy, total }
+            HealthSummary {
+                service: parse(service),
+                port: parse(port),
+                healthy,
+                total,
+                utilization_percent: None,
+            }
         };
         let state =
             if state == "connected" { ContactState::Connected } else { ContactState::Silent };
@@ -176,6 +187,11 @@ pub(super) fn render(impact: &Impact) -> String {
         let capacity = it.capacity.map(|rate| format!(" of {rate}")).unwrap_or_default();
         let (load, overflow) = (change(it.requests_per_second), nonzero("overflow", it.overflow));
         lines.push(format!("load {}@{} {load}{capacity}{overflow}", it.service, it.cluster));
+    }
+    for it in &impact.transfers {
+        let cost = it.cost_per_month.map_or("unknown".into(), change);
+        let bytes = change(it.bytes_per_second);
+        lines.push(format!("bytes from {} to {} {bytes}, cost {cost}", it.from, it.to));
     }
     for it in &impact.denials {
         lines.push(format!("denied {:?} of {}: {}", it.extent, caller(&it.caller), it.reason));

@@ -129,6 +129,7 @@ impl ViewFixture {
                 port: port.parse().expect("a port"),
                 healthy: healthy.parse().expect("a count"),
                 total: total.parse().expect("a count"),
+                utilization_percent: None,
             }
         };
         let health = match (health.is_empty(), previous) {

@@ -31,6 +31,7 @@ fn snapshot(drained: bool) -> Snapshot {
         drained,
         relay: false,
         region: None,
+        egress_prices: Default::default(),
     };
     Snapshot::from_entries(Default::default(), [SnapshotEntry::Cluster(cluster)])
 }
@@ -70,6 +71,7 @@ fn explain_path(snapshot: &Snapshot, port: u16, path: &str) -> Explanation {
         callers: Arc::default(),
         usage: BTreeMap::new(),
         unidentified: Default::default(),
+        zones: Default::default(),
     };
     let snapshot = snapshot_view(snapshot, router.table(), &east());
     let table = local_view(&table, router.table());

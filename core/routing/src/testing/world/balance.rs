@@ -17,6 +17,7 @@ use crate::admission::rate::{self, RateLimited};
 use crate::authorize::{Call, CallerInfo, Operation};
 use crate::choose::{self, LoadGuard};
 use crate::health::EndpointOutcome;
+use crate::load_report::LoadReport;
 
 #[derive(Default)]
 pub(super) struct BalanceState {
@@ -27,7 +28,7 @@ pub(super) struct BalanceState {
 }
 
 impl World {
-    /// `balance NS/NAME ALGORITHM [header=NAME | cookie=NAME] [slow=T] [failback=T]`
+    /// `balance NS/NAME ALGORITHM [header=NAME | cookie=NAME] [slow=T] [failback=T] [zones=MODE]`
     pub(super) fn balance(&mut self, words: &mut Words<'_>) {
         let service: ServiceName = parse(words.next());
         let algorithm = match words.next() {
@@ -35,11 +36,16 @@ impl World {
             "RoundRobin" => Algorithm::RoundRobin,
             "LeastRequest" => Algorithm::LeastRequest,
             "PeakEwma" => Algorithm::PeakEwma,
+            "BackendUtilization" => Algorithm::BackendUtilization,
             "ConsistentHash" => Algorithm::ConsistentHash,
             other => panic!("`{other}` is no algorithm"),
         };
         let value = LoadBalancing {
             algorithm,
+            zones: words
+                .option("zones")
+                .map(|it| serde_json::from_value(it.into()).expect("a mode")),
+            spillover_percent: None,
             header: words.option("header").map(Into::into),
             cookie: words.option("cookie").map(Into::into),
             slow_start: words.option("slow").map_or(Duration::ZERO, duration),
@@ -77,6 +83,14 @@ impl World {
     fn traffic_entry(&self, service: &ServiceName) -> TrafficEntry {
         let stored = self.snapshot.traffic.get(service).cloned();
         stored.unwrap_or_else(|| TrafficEntry::new(service.clone()))
+    }
+
+    /// `reports NS/NAME ADDRESS UTILIZATION REQUESTS_PER_SECOND`: a response with a load report.
+    pub(super) fn report_load(&mut self, words: &mut Words<'_>) {
+        let (service, address): (ServiceName, _) = (parse(words.next()), parse(words.next()));
+        let text = format!("TEXT cpu_utilization={},rps_fractional={}", words.next(), words.next());
+        let call = choose::track_load(self.view(), (&service, &service), (80, address), self.now);
+        call.expect("a policy").record_report(&LoadReport::parse(text.as_bytes()), self.now);
     }
 
     /// `table`: delivers the current endpoints to the gateway.

@@ -76,7 +76,13 @@ async fn a_worker_borrows_the_connections_and_reports_that_another_has_accepted(
         });
         let site = Gateway::start(transport, &authority, "site", "g");
         let service = "books/reviews".parse().expect("valid");
-        let services = vec![HealthSummary { service, port: 80, healthy: 1, total: 2 }];
+        let services = vec![HealthSummary {
+            service,
+            port: 80,
+            healthy: 1,
+            total: 2,
+            utilization_percent: None,
+        }];
         site.pool.publish_summary(services.clone(), Vec::new());
         for worker in [&first, &second] {
             worker.pool.set_peers(&[site.as_outbound_only()].into());

@@ -1,0 +1,135 @@
+//! Zones, boundaries and spillover, measured over many calls.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use rialto_types::resource::service::Transport;
+
+use crate::admission;
+use crate::authorize::{Call, CallerInfo, Operation};
+use crate::choose::boundary;
+use crate::testing::world::{World, parse};
+
+#[test]
+fn every_endpoint_gets_the_same_load_however_zones_are_filled() {
+    for endpoints in ["abc", "abcccccccc", "aaab", "cc", "aabbccd"] {
+        for gateways in ["a,b,c", "a,b", "a,a,b", "a"] {
+            let mut world = with_zones(endpoints, "");
+            let mut loads: BTreeMap<String, f64> = BTreeMap::new();
+            for own in gateways.split(',') {
+                world.run(&format!("zone {own} gateways={gateways}"));
+                for (target, share) in shares(&mut world) {
+                    *loads.entry(target).or_default() += share;
+                }
+            }
+            let mean = loads.values().sum::<f64>() / endpoints.len() as f64;
+            let is_even = loads.values().all(|load| (load / mean - 1.0).abs() < 0.15);
+            assert!(is_even && loads.len() == endpoints.len(), "{endpoints} {gateways}: {loads:?}");
+        }
+    }
+}
+
+#[test]
+fn zones_and_equal_weights_move_no_caller_with_affinity() {
+    for policy in ["balance b/s ConsistentHash", "service b/s ports=80/http clusters=east sticky"] {
+        let [mut plain, mut zoned] = ["", "weight=7"].map(|more| with_zones("aabbcc", more));
+        zoned.run("zone a gateways=a,b,c");
+        zoned.run("balance b/s Random zones=Strict");
+        assert_eq!(plain.run(policy), zoned.run(policy));
+        for (host, command) in (0..200).zip(["choose", "arrive"].iter().cycle()) {
+            let call = format!("{command} b/s 80 from=10.7.0.{host}");
+            assert_eq!(plain.run(&call), zoned.run(&call));
+        }
+    }
+}
+
+#[test]
+fn round_robin_follows_weights() {
+    let mut world = with_zones("a", "weight=3");
+    world.run("endpoint b/s 10.0.0.9 80=80 healthy");
+    world.run("balance b/s RoundRobin");
+    let light = (0..40).filter(|_| {
+        world.run("serve b/s 80 10.0.0.9:80");
+        world.run("choose b/s 80").contains("10.0.0.9")
+    });
+    assert!((9..=11).contains(&light.count()));
+}
+
+#[test]
+fn spillover_settles_at_the_threshold_although_reports_lag() {
+    for (demand, lag_s) in [(1.2, 1), (1.2, 3), (3.0, 3), (1.5, 5)] {
+        let used = local_utilization(demand, lag_s, 10);
+        assert!(used[80..].iter().all(|it| (it - 0.8).abs() < 0.03), "{demand} {lag_s}: {used:?}");
+        assert!(used.iter().all(|it| *it > 0.7), "{demand} {lag_s}: {used:?}");
+    }
+}
+
+#[test]
+fn requests_stay_if_their_cluster_has_room_or_no_other_has() {
+    assert!(local_utilization(0.7, 1, 10).iter().all(|it| *it == 0.7));
+    assert!(local_utilization(1.2, 1, 100)[99] > 1.1);
+}
+
+#[test]
+fn the_destination_refuses_a_call_from_beyond_the_boundary() {
+    let mut world = with_zones("a", "");
+    for line in ["cluster north region=eu", "cluster west region=us", "boundary b/s sameRegion"] {
+        world.run(line);
+    }
+    let service = &parse("b/s");
+    let reasons = ["east", "north", "west"].map(|from| {
+        let cluster = parse(from);
+        let caller = &CallerInfo { identity: None, cluster, address: None, has_certificate: false };
+        let operation = Operation { service, backend: service, http: None };
+        let call = Call { caller, operation, headers: None };
+        admission::recheck(world.view(), &call, Transport::Tcp, 80).map_err(|it| it.reason)
+    });
+    assert_eq!(reasons, [Ok(()), Ok(()), Err("boundary")]);
+}
+
+#[test]
+fn a_relay_beyond_a_boundary_is_avoided() {
+    let mut world = with_zones("a", "");
+    for (relay, region) in [("north", "eu"), ("west", "us")] {
+        world.run(&format!("cluster {relay} region={region}"));
+        world.snapshot.clusters.get_mut(relay).expect("added").relay = true;
+    }
+    assert!(boundary::avoided_relays(&world.snapshot, &parse("east")).is_empty());
+    world.run("boundary b/s sameRegion");
+    assert_eq!(boundary::avoided_relays(&world.snapshot, &parse("east")), [parse("west")].into());
+}
+
+/// Each letter is the zone of one endpoint.
+fn with_zones(zones: &str, more: &str) -> World {
+    let mut world = World::from_script("own east\ncluster east region=eu");
+    world.run("service b/s ports=80/http clusters=east,west");
+    for (at, zone) in zones.chars().enumerate() {
+        world.run(&format!("endpoint b/s 10.0.0.{at} 80=80 healthy zone={zone} {more}"));
+    }
+    world
+}
+
+fn shares(world: &mut World) -> Vec<(String, f64)> {
+    let output = world.run("spread b/s 80 GET / draws=2000");
+    let lines = output.lines().filter_map(|line| line.trim().split_once(' '));
+    lines.map(|(count, target)| (target.into(), parse::<f64>(count) / 2000.0)).collect()
+}
+
+/// The local cluster's load in each of 100 seconds, if its callers need `demand` of its capacity.
+fn local_utilization(demand: f64, lag_s: usize, remote_percent: u16) -> Vec<f64> {
+    let mut world = with_zones("a", "");
+    world.run("cluster west gateways=w@10.2.0.1:7000");
+    world.run("balance b/s BackendUtilization");
+    let mut reports = VecDeque::from(vec![0.5; lag_s]);
+    let second = |_| {
+        let local = shares(&mut world).into_iter().find(|(target, _)| target.contains("local"));
+        let used = demand * local.expect("some requests stay").1;
+        reports.push_back(used.min(1.0));
+        world.now += Duration::from_secs(1);
+        world.run(&format!("reports b/s 10.0.0.0:80 {} 1", reports.pop_front().expect("pushed")));
+        world.run(&format!("summary west b/s 80 1/1 used={remote_percent}"));
+        world.health.handle_utilization(&world.snapshot, &world.table, world.now);
+        used
+    };
+    (0..100).map(second).collect()
+}
