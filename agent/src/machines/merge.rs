@@ -109,7 +109,12 @@ impl Merger<'_> {
     /// Without a `gateway`, nothing leads to the peer's loopback.
     fn add_peer(&mut self, peer: &MachineReport, gateway: Option<SocketAddr>) {
         let registry = &mut *self.registry;
-        registry.other_gateways.extend_from_slice(&peer.gateways);
+        // The remaining gateways must serve a lost machine's zone.
+        let listed = peer
+            .gateways
+            .iter()
+            .map(|it| if gateway.is_some() { it.clone() } else { it.without_zone() });
+        registry.other_gateways.extend(listed);
         if let Some(namespaces) = &peer.namespaces {
             let own = registry.services.keys().map(|it| it.namespace.clone());
             registry

@@ -115,6 +115,13 @@ impl ServiceEntry {
         let ports = self.ports.iter().cloned().filter_map(|port| port.for_reader(reader)).collect();
         let mut entry = Self { ports, ..self.clone() };
         entry.failover.cheapest = false;
+        // Its routes, mirrors and relays would cross a boundary, so it gets no port. The name
+        // stays, or that of an external service would resolve to the server itself.
+        if !std::mem::take(&mut entry.failover.boundaries).is_empty() {
+            (entry.ports, entry.udp_ports, entry.clusters) = Default::default();
+            (entry.gateway_ports, entry.stateful) = Default::default();
+            entry.headless.iter_mut().for_each(Vec::clear);
+        }
         if reader >= Format::EIGHTH {
             return entry;
         }
@@ -359,8 +366,6 @@ impl SnapshotEntry {
         }
         match self {
             SnapshotEntry::Cluster(entry) => Some(SnapshotEntry::Cluster(entry.for_reader(reader))),
-            // Its routes, mirrors, fallback and relays would cross the boundary.
-            SnapshotEntry::Service(entry) if !entry.failover.boundaries.is_empty() => None,
             SnapshotEntry::Service(entry) => Some(SnapshotEntry::Service(entry.for_reader(reader))),
             // Requests still reach the backends, unmodified; redirect rules reject them.
             SnapshotEntry::Route(entry) => {

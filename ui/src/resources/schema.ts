@@ -127,7 +127,9 @@ export class ObjectSchema {
     const results = variants.map((variant) => this.checkVariant(variant, value, path));
     // An issue inside the value shows that it has that alternative's type.
     const isOtherType = (issues: FieldIssue[]) => Number(issues[0]?.path === path);
-    results.sort((one, other) => isOtherType(one) - isOtherType(other) || one.length - other.length);
+    results.sort(
+      (one, other) => isOtherType(one) - isOtherType(other) || one.length - other.length,
+    );
     return results[0] ?? [];
   }
 

@@ -216,7 +216,7 @@ fn an_older_reader_can_neither_call_nor_serve_a_service_with_a_boundary() {
     let entry = |json| serde_json::from_value::<SnapshotEntry>(json).expect("an entry");
     let service = |cheapest: bool, boundaries: &serde_json::Value| {
         entry(json!({"service": {
-            "name": "b/s", "ports": [], "clusters": {}, "virtualIps": [],
+            "name": "b/s", "ports": [{"port": 80}], "clusters": {"east": [80]}, "virtualIps": [],
             "stateful": {"pinning": {"cluster": "east"}},
             "failover": {
                 "order": [], "overprovisioningPercent": 140,
@@ -230,7 +230,9 @@ fn an_older_reader_can_neither_call_nor_serve_a_service_with_a_boundary() {
     let access =
         entry(json!({"access": {"service": "b/s", "policies": [], "guardrails": guardrails}}));
     for reader in Format::older_than(Format::NINTH) {
-        assert_eq!(service(false, &some).for_reader(reader), None);
+        let older = service(false, &some).for_reader(reader).filter(|it| it.format() <= reader);
+        let Some(SnapshotEntry::Service(older)) = older else { panic!("the name stays") };
+        assert!(older.ports.is_empty() && older.clusters.is_empty());
         assert_eq!(access.for_reader(reader), access.substitute());
     }
 }

@@ -272,7 +272,12 @@ test('the failover form keeps an order by price and a boundary', async () => {
     apiVersion: 'rialto.dev/v1alpha1',
     kind: 'FailoverPolicy',
     metadata: { namespace: 'books', name: 'reviews', resourceVersion },
-    spec: { targetRefs: [{ ...SERVICE_REF, name: 'reviews' }], order: 'Cheapest', sameRegion: true, only },
+    spec: {
+      targetRefs: [{ ...SERVICE_REF, name: 'reviews' }],
+      order: 'Cheapest',
+      sameRegion: true,
+      only,
+    },
   });
   const writes = edit(policy(['east'], '1.4'), policy(['east'], '1.4'));
   await fill('Only these clusters', 'east, west');

@@ -424,7 +424,9 @@ export function FailoverPolicyForm() {
         <Switch
           label="Stay in the caller’s region"
           checked={getIn(value, ['spec', 'sameRegion']) === true}
-          onChange={(event) => set(['spec', 'sameRegion'], event.currentTarget.checked || undefined)}
+          onChange={(event) =>
+            set(['spec', 'sameRegion'], event.currentTarget.checked || undefined)
+          }
         />
       </Section>
       <ClusterWeights clusters={clusters} />
