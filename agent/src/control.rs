@@ -173,7 +173,7 @@ impl RunningAgent {
         let inputs = (&outputs, &findings, &component_findings);
         let roster = fleet::start_machines(&mut tasks, config, &joined, &control, inputs);
         start_link(&mut tasks, config, &joined, &outputs, findings, &control);
-        let inputs = (&*control, listeners.registration.take());
+        let inputs = (&*control, &outputs, listeners.registration.take());
         let fleet = fleet::start(&mut tasks, config, &joined, &metrics, &cluster_findings, inputs)?;
         if let Some(kube) = in_cluster {
             let senders = (cluster_findings, measured);

@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant;
 
+use crate::discovery::publish::GatewayPresence;
 use crate::edge::backend_tls::TlsUpdate;
 use crate::limits;
 use crate::machines::merge;
@@ -62,6 +63,7 @@ pub(crate) struct Outputs {
     /// For Gateways in files. Unlike the report, it does not wait for the BackendTLSPolicies.
     pub(crate) services: watch::Sender<Option<PortsByService>>,
     pub(crate) oversized: watch::Sender<OversizedServices>,
+    pub(crate) gateways: watch::Sender<GatewayPresence>,
     /// Running gateways whose address is unknown.
     pub(crate) unaddressed: watch::Sender<Vec<InstanceId>>,
     /// Whether the platform still sends connections to gateways that are being stopped.
@@ -326,6 +328,7 @@ impl EventLoop {
             self.outputs.report.send_replace(Some(report.clone()));
         }
         send_if_changed(&self.outputs.oversized, self.aggregator.oversized());
+        send_if_changed(&self.outputs.gateways, self.gateways.presence());
         send_if_changed(&self.outputs.unaddressed, self.aggregator.unaddressed_gateways());
         if changed.summaries {
             self.outputs.summaries.send_replace(Arc::new(self.aggregator.summaries().to_vec()));

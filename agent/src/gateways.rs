@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Instant;
 
+use crate::discovery::publish::GatewayPresence;
 use crate::limits;
 use rialto_types::id::{InstanceId, ZoneName};
 use rialto_types::resource::cluster::GatewayAddress;
@@ -132,6 +133,10 @@ impl GatewayTracker {
 
     pub fn handle_timeout(&mut self, now: Instant) {
         self.known.retain(|_, known| known.forget_at.is_none_or(|at| now < at));
+    }
+
+    pub fn presence(&self) -> GatewayPresence {
+        self.known.iter().map(|(id, known)| (id.clone(), !known.streams.is_empty())).collect()
     }
 
     pub fn advertised(&self) -> BTreeMap<InstanceId, Advertised> {

@@ -14,6 +14,7 @@ use rialto_wire::caller_tls::CallerTlsConfig;
 use rialto_wire::enroll::{AgentService, BootstrapSource, NoAgent};
 use rialto_wire::otlp::OtlpCollector;
 use rialto_wire::proxy::HttpProxy;
+use rialto_wire::subscribe::AdvertisedAddress;
 use serde::{Deserialize, Serialize};
 
 use crate::limits;
@@ -101,7 +102,7 @@ pub struct TunnelConfig {
     /// Address to listen on, for both UDP and TCP.
     pub listen: SocketAddr,
     /// The address that other clusters dial. Defaults to `listen`.
-    pub advertise: Option<SocketAddr>,
+    pub advertise: Option<AdvertisedAddress>,
     /// For a gateway that nobody can dial: it accepts no connections, and the ones that it opens
     /// carry calls in both directions.
     #[serde(default)]
@@ -112,7 +113,7 @@ pub struct TunnelConfig {
     pub carriers: TransportMode,
     /// The TCP address that other clusters dial if UDP is blocked. Defaults to the UDP address and
     /// port.
-    pub advertise_tcp: Option<SocketAddr>,
+    pub advertise_tcp: Option<AdvertisedAddress>,
     #[serde(default = "mtu_default")]
     pub mtu_max: u16,
     #[serde(default = "send_window_default")]
@@ -217,17 +218,18 @@ impl Config {
         if self.caller_grace.is_some_and(|grace| grace < limits::CALLER_GRACE_MIN) {
             return Err(Error::CallerGrace);
         }
-        let TunnelConfig { listen, outbound_only, advertise, advertise_tcp, .. } = self.tunnel;
-        if outbound_only && advertise.or(advertise_tcp).is_some() {
+        let TunnelConfig { listen, outbound_only, ref advertise, ref advertise_tcp, .. } =
+            self.tunnel;
+        if outbound_only && (advertise.is_some() || advertise_tcp.is_some()) {
             return Err(Error::OutboundOnly);
         }
         // In Kubernetes, the agent discovers the gateway's external address.
-        let advertised = advertise.unwrap_or(listen);
-        if self.agent.is_none() && !outbound_only && advertised.ip().is_unspecified() {
+        if self.agent.is_none() && self.advertise_address().is_none() {
             return Err(Error::Advertise(listen));
         }
         let is_dialable = |tcp: &SocketAddr| !tcp.ip().is_unspecified() && tcp.port() > 0;
-        if let Some(tcp) = advertise_tcp.filter(|tcp| !is_dialable(tcp)) {
+        let tcp = advertise_tcp.as_ref().and_then(AdvertisedAddress::as_ip);
+        if let Some(tcp) = tcp.filter(|tcp| !is_dialable(tcp)) {
             return Err(Error::AdvertiseTcp(tcp));
         }
         self.check_common()
@@ -287,12 +289,13 @@ impl Config {
     }
 
     /// The tunnel address reported to the agent. With `None`, the agent determines it.
-    pub(crate) fn advertise_address(&self) -> Option<SocketAddr> {
+    pub(crate) fn advertise_address(&self) -> Option<AdvertisedAddress> {
         if self.tunnel.outbound_only {
-            return Some(GatewayAddress::OUTBOUND_ONLY);
+            return Some(AdvertisedAddress::Ip(GatewayAddress::OUTBOUND_ONLY));
         }
-        let address = self.tunnel.advertise.unwrap_or(self.tunnel.listen);
-        (!address.ip().is_unspecified()).then_some(address)
+        let address =
+            self.tunnel.advertise.clone().unwrap_or(AdvertisedAddress::Ip(self.tunnel.listen));
+        address.as_ip().is_none_or(|it| !it.ip().is_unspecified()).then_some(address)
     }
 
     pub(crate) fn memory_budget(&self) -> MemoryBudget {

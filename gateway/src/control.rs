@@ -174,7 +174,7 @@ impl Gateway {
             table: subscribe::restore_table(&config.data_folder, &*control).await,
             data_dir: config.data_folder.clone(),
             advertise: config.advertise_address().filter(|_| control.edge.is_none()),
-            advertise_tcp: config.tunnel.advertise_tcp,
+            advertise_tcp: config.tunnel.advertise_tcp.clone(),
             zone: config.zone.clone(),
             snapshot_status: control.snapshot_state.clone(),
             agent_connected: control.agent_connected.clone(),

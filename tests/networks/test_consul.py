@@ -35,6 +35,14 @@ pytestmark = [
 ]
 
 
+def request(url: str, method: str, path: str, body: object = None) -> Any:
+    data = None if body is None else json.dumps(body).encode()
+    sent = urllib.request.Request(f"{url}/v1/{path}", data, {"X-Consul-Token": TOKEN}, method=method)
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    with opener.open(sent, timeout=20) as response:
+        return json.loads(response.read() or "null")
+
+
 class Consul:
     """A server with ACLs that keeps its catalog in memory, so that a restart empties it."""
 
@@ -54,11 +62,7 @@ class Consul:
         self.stack.close()
 
     def request(self, method: str, path: str, body: object = None) -> Any:
-        data = None if body is None else json.dumps(body).encode()
-        headers = {"X-Consul-Token": TOKEN}
-        request = urllib.request.Request(f"{URL}/v1/{path}", data, headers, method=method)
-        with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(request) as response:
-            return json.loads(response.read() or "null")
+        return request(URL, method, path, body)
 
     def register(self, name: str, port: int, tags: list[str], status: str = "") -> None:
         entry: Json = {"Node": "vm", "Address": "127.0.0.1"}
@@ -72,7 +76,7 @@ class Consul:
 
     def published(self, name: str) -> list[Json]:
         entries = self.request("GET", f"health/service/{name}?passing")
-        return [it["Service"] for it in entries if it["Node"]["Node"] == "rialto-fleet"]
+        return [it["Service"] for it in entries if it["Node"]["Node"] != "vm"]
 
 
 @dataclass
@@ -157,6 +161,40 @@ def test_the_entries_of_another_fleet_are_neither_read_nor_deleted(estate: Estat
     assert "theirs" not in services(estate.fleet)
 
 
+def test_an_earlier_releases_entry_gets_a_check(estate: Estate) -> None:
+    consul = estate.consul
+    [entry] = wait_for("the entry", lambda: consul.published("remote"))
+    node = {"Node": "rialto-fleet", "Address": "127.0.0.1"}
+    consul.request("PUT", "catalog/register", node | {"Service": entry})
+    consul.request("PUT", f"agent/service/deregister/{entry['ID']}")
+
+    def nodes() -> list[str]:
+        return [it["Node"] for it in consul.request("GET", "catalog/service/remote")]
+
+    wait_for("the entry to move", lambda: nodes() == ["one"])
+    assert [it["Type"] for it in consul.request("GET", "health/checks/remote")] == ["ttl"]
+
+
+def test_a_name_that_no_path_leads_to_spoils_no_other(estate: Estate) -> None:
+    estate.consul.register("a//b", estate.blue, EXPORTED)
+    estate.consul.register("c/d e", estate.blue, EXPORTED)
+    wait_for_response(estate.remote, "c-d-e", "blue")
+    wait_for("the warning", lambda: 'cannot look up the name "a//b"' in check(estate.fleet))
+    estate.consul.deregister("a//b")
+
+
+def test_calls_follow_the_weights_of_consul(estate: Estate) -> None:
+    for port, weight in [(estate.blue, 100), (estate.green, 1)]:
+        service = {"ID": str(port), "Service": "weighted", "Port": port, "Tags": EXPORTED}
+        service["Weights"] = {"Passing": weight, "Warning": 1}
+        entry = {"Node": "vm", "Address": "127.0.0.1", "Service": service}
+        estate.consul.request("PUT", "catalog/register", entry)
+    wait_for_response(estate.remote, "weighted", "blue")
+    url = f"http://{virtual_ip(estate.remote, 'weighted')}/[1-200]"
+    assert wait_for("the light instance", lambda: estate.remote.curl(url).count("green")) < 20
+    assert estate.remote.curl(url).count("blue") > 180
+
+
 @contextmanager
 def watching_services(site: Site) -> Iterator[list[set[str]]]:
     """Collects the names that the control plane has from a site, as often as it can."""
@@ -191,7 +229,8 @@ def restart_both(estate: Estate) -> None:
 
     fleet.start(1, PUBLIC)
     wait_for("the publisher", lambda: metric(fleet, "source_published_entries"))
-    assert consul.published("remote") == [entry], "the entry was written again"
+    [kept] = consul.published("remote")
+    assert kept["CreateIndex"] == entry["CreateIndex"], "the entry was removed in between"
 
     consul.stop()
     wait_for("the finding", lambda: "its last listing stays in service" in check(fleet))

@@ -3,9 +3,11 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use rialto_types::duration;
 use rialto_types::id::ServiceName;
 use rialto_types::resource::service::AppProtocol;
 use serde::{Deserialize, Serialize};
@@ -36,6 +38,14 @@ pub struct Instance {
     pub protocol: Option<AppProtocol>,
     /// Whether the registry says that it must get no calls.
     pub is_down: bool,
+    /// Consul's tags, or the tag that all interfaces of a Dubbo provider have.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub tags: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub zone: Option<String>,
+    /// Relative to the service's other instances; `None` counts as 1.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub weight: Option<u32>,
     /// Stays in this cluster. The keys above are read from it.
     pub metadata: BTreeMap<String, String>,
     /// Sent to other clusters with the export, and given to their publishers. A service has the
@@ -63,6 +73,8 @@ pub struct Listing {
     /// Entries that cannot be read, each as a text that names the entry and the reason.
     pub skipped: Vec<String>,
     pub continuity: Continuity,
+    /// Whether the registry says that its ACLs hide some entries.
+    pub is_filtered: bool,
 }
 
 /// Whether the registry may have lost its contents since the previous listing.
@@ -100,6 +112,8 @@ pub struct PublishedService {
     /// The exporter's [`Instance::exported_metadata`], and what the configuration adds. It comes
     /// from another cluster: escape it.
     pub metadata: BTreeMap<String, String>,
+    /// Only Consul has tags.
+    pub tags: Vec<String>,
 }
 
 /// One thing that is written into a registry, such as an instance or a ZooKeeper node.
@@ -157,6 +171,11 @@ pub trait RegistryPublisher: Send + Sync + 'static {
         Ok(())
     }
 
+    /// A weakness of the records that the operator should know of, and its remedy.
+    fn warning(&self) -> Option<(&'static str, &'static str)> {
+        None
+    }
+
     /// How often records are listed, repaired and renewed when nothing changes.
     fn sync_interval(&self) -> Duration {
         limits::PUBLISH_RESYNC
@@ -170,14 +189,25 @@ pub enum SettingError {
     Kind,
     #[error("`{field}` is empty; {fix}")]
     Empty { field: &'static str, fix: &'static str },
-    #[error("`eureka.{field}` must be between {min} and {max}")]
-    EurekaRange { field: &'static str, min: String, max: String },
+    #[error("`{field}` must be between {min} and {max}")]
+    Range { field: &'static str, min: String, max: String },
     #[error("`zookeeper.servers[{0}]` must be one `HOST:PORT`")]
     ZookeeperServer(usize),
     #[error("`zookeeper.{field}` is {path:?}; write a path like `/a/b`")]
     ZookeeperPath { field: &'static str, path: String },
     #[error("`zookeeper.servicesPath` and `dubboPath` must not overlap")]
     ZookeeperOverlap,
+}
+
+impl SettingError {
+    pub(crate) fn check_range(
+        field: &'static str,
+        value: Duration,
+        range: RangeInclusive<Duration>,
+    ) -> Result<(), Self> {
+        let (min, max) = (duration::format(*range.start()), duration::format(*range.end()));
+        range.contains(&value).then_some(()).ok_or(Self::Range { field, min, max })
+    }
 }
 
 /// Both directions of one registry. Creating them does no I/O.

@@ -134,6 +134,9 @@ pub struct SourceConfig {
     pub protocol: AppProtocol,
     #[serde(default)]
     pub check: SourceCheck,
+    /// Instances with one of these tags get no calls.
+    #[serde(default)]
+    pub exclude_tags: Vec<String>,
     /// Settings for single services, by their name in the registry.
     #[serde(default)]
     pub services: BTreeMap<String, ServiceOverride>,
@@ -205,6 +208,8 @@ pub struct ServiceOverride {
     pub port: Option<NonZeroU16>,
     pub protocol: Option<AppProtocol>,
     pub export: Option<bool>,
+    /// Only instances with all of these tags get calls.
+    pub tags: Vec<String>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -217,6 +222,8 @@ pub struct PublishConfig {
     pub when: PublishWhen,
     /// Appended to each name that `services` does not set, such as `-remote`.
     pub suffix: String,
+    /// The tags of each entry in Consul.
+    pub tags: Vec<String>,
     /// Marks this agent's entries. Defaults to the cluster's name.
     pub owner: Option<ResourceName>,
 }
@@ -229,6 +236,8 @@ pub struct PublishOverride {
     /// Which of the service's TCP ports. Defaults to the lowest.
     pub port: Option<NonZeroU16>,
     pub when: Option<PublishWhen>,
+    /// Added to the tags of all entries.
+    pub tags: Vec<String>,
     /// Added to the metadata that came with the export.
     pub metadata: BTreeMap<String, String>,
 }

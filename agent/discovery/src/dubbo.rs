@@ -10,9 +10,12 @@ use std::net::SocketAddr;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use siphasher::sip::SipHasher24;
 
-use crate::adapter::{OWNER_KEY, PublishedService, RenderError};
+use crate::adapter::{Instance, OWNER_KEY, PublishedService, RenderError};
 
 const KEY_PREFIX: &str = "dubbo.rialto.dev/";
+
+/// A provider with this parameter serves only the consumers that ask for its value.
+pub(super) const TAG_KEY: &str = "dubbo.tag";
 
 /// The protocols whose consumers need no address but the registered one, in order of preference.
 pub(super) const PROTOCOLS: [&str; 2] = ["dubbo", "tri"];
@@ -20,15 +23,17 @@ pub(super) const PROTOCOLS: [&str; 2] = ["dubbo", "tri"];
 /// The parameters that a consumer needs to call as it would call the provider itself. Others stay
 /// behind: `token` is a secret, and `mock` or `reference.filter` would let one cluster choose code
 /// that runs in another.
-const CARRIED: [&str; 10] = [
+const CARRIED: [&str; 12] = [
     "cluster",
     "dubbo",
+    TAG_KEY,
     "group",
     "interface",
     "methods",
     "prefer.serialization",
     "retries",
     "serialization",
+    "ssl-enabled",
     "timeout",
     "version",
 ];
@@ -152,6 +157,21 @@ pub(super) fn node_name(text: &str) -> String {
     const ESCAPED: &AsciiSet =
         &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'*');
     utf8_percent_encode(text, ESCAPED).to_string()
+}
+
+/// A gateway may choose any instance, so an interface is exported with a tag only if all have it.
+pub(super) fn keep_common_tags(exported: &mut BTreeMap<String, String>, instances: &[&Instance]) {
+    for (key, entry) in exported.iter_mut().filter(|(key, _)| key.starts_with(KEY_PREFIX)) {
+        let Some(mut url) = ProviderUrl::parse(entry) else { continue };
+        let Some(tag) = url.parameters.remove(TAG_KEY) else { continue };
+        let entries = instances.iter().filter_map(|it| it.exported_metadata.get(key));
+        if entries
+            .filter_map(|it| ProviderUrl::parse(it))
+            .any(|it| it.parameter(TAG_KEY) != Some(&tag))
+        {
+            *entry = url.to_string();
+        }
+    }
 }
 
 pub(super) fn is_dubbo(service: &PublishedService) -> bool {

@@ -38,6 +38,9 @@ pub struct EurekaConfig {
     /// How long published instances outlive the agent.
     #[serde(default = "lease_duration_default", with = "duration")]
     pub lease_duration: Duration,
+    /// Dials instances at their `hostName` instead of their `ipAddr`.
+    #[serde(default)]
+    pub use_host_name: bool,
 }
 
 fn poll_interval_default() -> Duration {
@@ -55,13 +58,10 @@ impl EurekaConfig {
             return Err(SettingError::Empty { field: "eureka.urls", fix });
         }
         for (field, value, range) in [
-            ("pollInterval", self.poll_interval, limits::EUREKA_POLL_RANGE),
-            ("leaseDuration", self.lease_duration, limits::EUREKA_LEASE_RANGE),
+            ("eureka.pollInterval", self.poll_interval, limits::EUREKA_POLL_RANGE),
+            ("eureka.leaseDuration", self.lease_duration, limits::EUREKA_LEASE_RANGE),
         ] {
-            if !range.contains(&value) {
-                let (min, max) = (duration::format(*range.start()), duration::format(*range.end()));
-                return Err(SettingError::EurekaRange { field, min, max });
-            }
+            SettingError::check_range(field, value, range)?;
         }
         let credentials = self.basic_auth_file.clone().map(Credentials::Basic).unwrap_or_default();
         let connector = Connector::new(&self.ca_file, &self.connection);
@@ -69,6 +69,7 @@ impl EurekaConfig {
         let reader = EurekaReader {
             client: client.clone(),
             poll_interval: self.poll_interval,
+            use_host_name: self.use_host_name,
             must_wait: false,
             registrations: BTreeSet::new(),
         };
@@ -87,12 +88,15 @@ async fn fetch(client: &RegistryClient) -> anyhow::Result<Applications> {
     };
     let body = expect_success(response).context(hint)?.into_body();
     let parsed = tokio::task::spawn_blocking(move || Applications::parse(&body)).await?;
-    parsed.context("the response to `GET /apps` is not Eureka's list of applications")
+    parsed
+        .inspect_err(|_| client.prefer_next())
+        .context("the response to `GET /apps` is not Eureka's list of applications")
 }
 
 struct EurekaReader {
     client: RegistryClient,
     poll_interval: Duration,
+    use_host_name: bool,
     must_wait: bool,
     /// Those of the previous listing.
     registrations: BTreeSet<Registration>,
@@ -104,7 +108,10 @@ impl RegistryReader for EurekaReader {
         if std::mem::take(&mut self.must_wait) {
             tokio::time::sleep(self.poll_interval).await;
         }
-        let applications = fetch(&self.client).await?;
+        let mut applications = fetch(&self.client).await?;
+        if self.use_host_name {
+            applications.use_host_names();
+        }
         self.must_wait = true;
         Ok(applications.into_listing(&mut self.registrations))
     }

@@ -1,5 +1,6 @@
 //! The HTTP client of registry adapters: several servers, long polls, and credentials from files.
 
+use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -8,11 +9,12 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use base64::Engine;
 use bytes::Bytes;
-use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE};
-use http::{HeaderValue, Method, Request, Response};
+use flate2::read::GzDecoder;
+use http::header::{ACCEPT, ACCEPT_ENCODING, AUTHORIZATION, CONTENT_ENCODING, CONTENT_TYPE};
+use http::{HeaderValue, Method, Request, Response, StatusCode};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use rialto_wire::text_file;
-use rialto_wire::web::{self, BaseUrl, Connector};
+use rialto_wire::web::{BaseUrl, Connector, IdleConnections};
 
 use crate::limits;
 
@@ -37,17 +39,40 @@ pub struct RegistryClient {
     credentials: Credentials,
     /// The index of the server that responded last.
     preferred: Arc<AtomicUsize>,
+    idle: Arc<IdleConnections>,
     /// Rejects a response although its status is good. The next server is then tried.
     check: ResponseCheck,
 }
 
 impl RegistryClient {
     pub fn new(urls: Vec<BaseUrl>, connector: Connector, credentials: Credentials) -> Self {
-        Self { urls, connector, credentials, preferred: Arc::default(), check: |_| Ok(()) }
+        Self {
+            urls,
+            connector,
+            credentials,
+            preferred: Arc::default(),
+            idle: Arc::default(),
+            check: |_| Ok(()),
+        }
     }
 
     pub fn with_check(self, check: ResponseCheck) -> Self {
         Self { check, ..self }
+    }
+
+    /// The position of the server that is asked first.
+    pub fn preferred(&self) -> usize {
+        self.preferred.load(Ordering::Relaxed)
+    }
+
+    /// Leaves a server whose response made no sense.
+    pub fn prefer_next(&self) {
+        self.preferred.store((self.preferred() + 1) % self.urls.len().max(1), Ordering::Relaxed);
+    }
+
+    /// The current credentials.
+    pub async fn authorization(&self) -> anyhow::Result<Option<HeaderValue>> {
+        self.credentials.header().await
     }
 
     /// Sends a request with an optional JSON body. `target` is an escaped path and query. Returns
@@ -66,8 +91,7 @@ impl RegistryClient {
         self.exchange(Method::GET, target, None, wait + limits::REGISTRY_REQUEST_TIMEOUT).await
     }
 
-    /// Tries each server once, until one responds without a server error. Requests must therefore
-    /// be idempotent.
+    /// Tries each server once, until one succeeds. Requests must therefore be idempotent.
     async fn exchange(
         &self,
         method: Method,
@@ -77,11 +101,11 @@ impl RegistryClient {
     ) -> anyhow::Result<Response<Bytes>> {
         let authorization = self.credentials.header().await?;
         let body = body.map(|json| Bytes::from(json.to_string()));
-        let first = self.preferred.load(Ordering::Relaxed);
+        let first = self.preferred();
         let mut outcome = Err(anyhow::anyhow!("`urls` is empty"));
         for (index, url) in self.urls.iter().enumerate().cycle().skip(first).take(self.urls.len()) {
             let mut request = Request::builder().method(&method).uri(format!("{url}{target}"));
-            request = request.header(ACCEPT, "application/json");
+            request = request.header(ACCEPT, "application/json").header(ACCEPT_ENCODING, "gzip");
             if body.is_some() {
                 request = request.header(CONTENT_TYPE, "application/json");
             }
@@ -90,19 +114,48 @@ impl RegistryClient {
             }
             let request = request.body(body.clone().unwrap_or_default())?;
             let bytes_max = limits::REGISTRY_RESPONSE_BYTES_MAX;
-            let response = web::fetch_up_to(request, self.connector.clone(), timeout, bytes_max);
+            let response = self.idle.fetch(request, self.connector.clone(), timeout, bytes_max);
             let checked = async {
-                let response = response.await?;
+                let response = decompress(response.await?).await?;
                 (self.check)(&response).map(|()| response)
             };
-            outcome = checked.await.with_context(|| url.to_string());
-            if outcome.as_ref().is_ok_and(|response| !response.status().is_server_error()) {
-                self.preferred.store(index, Ordering::Relaxed);
-                break;
+            match checked.await.with_context(|| url.to_string()) {
+                Ok(response) if is_final(&method, response.status()) => {
+                    // A long poll must not undo a failover that happened meanwhile.
+                    if index != first {
+                        self.preferred.store(index, Ordering::Relaxed);
+                    }
+                    return Ok(response);
+                }
+                // A refusal says more than another server's silence.
+                Err(_) if outcome.is_ok() => {}
+                failed => outcome = failed,
             }
         }
         outcome
     }
+}
+
+/// A server that is warming up, overloaded or misconfigured refuses with any status. Only the 404
+/// for a write is about the request: that entry is unknown.
+fn is_final(method: &Method, status: StatusCode) -> bool {
+    status.is_success() || (status == StatusCode::NOT_FOUND && method != Method::GET)
+}
+
+async fn decompress(response: Response<Bytes>) -> anyhow::Result<Response<Bytes>> {
+    let is_compressed = response.headers().get(CONTENT_ENCODING).is_some_and(|it| it == "gzip");
+    if !is_compressed || response.body().is_empty() {
+        return Ok(response);
+    }
+    tokio::task::spawn_blocking(move || {
+        let (limit, mut body) = (limits::REGISTRY_RESPONSE_BYTES_MAX, Vec::new());
+        let read =
+            GzDecoder::new(&response.body()[..]).take(limit as u64 + 1).read_to_end(&mut body);
+        let size = read.context("its response is not valid gzip")?;
+        anyhow::ensure!(size <= limit, "its response has more than {limit} bytes");
+        Ok(response.map(|_| body.into()))
+    })
+    .await?
 }
 
 impl Credentials {
@@ -149,3 +202,6 @@ pub fn escape(text: &str) -> String {
     const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
     utf8_percent_encode(text, ESCAPED).to_string()
 }
+
+#[cfg(test)]
+pub(crate) mod tests;

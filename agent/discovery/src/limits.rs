@@ -50,6 +50,9 @@ pub(crate) const RESOLVE_TTL_MAX: Duration = Duration::from_secs(300);
 pub(crate) const RESOLVE_RETRY: Duration = Duration::from_secs(5);
 /// Records taken from one response: more than a load balancer or a service's SRV set has.
 pub(crate) const RESOLVE_RECORDS_MAX: usize = 256;
+/// From so many records on, a datagram may be full. An SRV record brings additional records along.
+pub(crate) const DATAGRAM_FULL_SRV_RECORDS: usize = 3;
+pub(crate) const DATAGRAM_FULL_ADDRESSES: usize = 16;
 
 // existing registries
 
@@ -92,6 +95,16 @@ pub(crate) const CONSUL_LEADER_INTERVAL: Duration = Duration::from_secs(5);
 pub(crate) const NAMES_SNAPSHOT_WAIT: Duration = Duration::from_secs(2);
 /// The least time between the starts of two queries, so that a busy catalog is read in batches.
 pub(crate) const CONSUL_QUERY_INTERVAL_MIN: Duration = Duration::from_millis(200);
+/// Concurrent reads of single services or nodes; Consul accepts 200 connections from one address.
+pub(crate) const CONSUL_READS_CONCURRENT_MAX: usize = 8;
+/// Services or nodes that are searched for a change in one such interval: 160 requests a second.
+pub(crate) const CONSUL_SWEEP_BATCH: usize = 32;
+/// How long a published entry passes without a renewal. The default outlasts an agent's restart.
+pub(crate) const CONSUL_CHECK_TTL_DEFAULT: Duration = Duration::from_secs(30);
+pub(crate) const CONSUL_CHECK_TTL_RANGE: RangeInclusive<Duration> =
+    Duration::from_secs(3)..=Duration::from_secs(7 * 86_400);
+/// How long a critical entry stays visible to operators before Consul removes it.
+pub(crate) const CONSUL_CRITICAL_RETENTION: Duration = Duration::from_secs(600);
 /// Consul's limits for a service's metadata: pairs, and bytes of a key and of a value.
 pub(crate) const CONSUL_META_PAIRS_MAX: usize = 64;
 pub(crate) const CONSUL_META_KEY_BYTES_MAX: usize = 128;
@@ -100,6 +113,10 @@ pub(crate) const CONSUL_META_VALUE_BYTES_MAX: usize = 512;
 pub(crate) const PUBLISH_CONCURRENCY: usize = 8;
 /// How long to batch changes before publishing them.
 pub(crate) const PUBLISH_DEBOUNCE: Duration = Duration::from_millis(50);
+/// The pause after undoing somebody else's change, so that two writers cannot flood a registry.
+pub(crate) const PUBLISH_REPAIR_PAUSE: Duration = Duration::from_secs(1);
+/// How long entries stay without any gateway. Clients cache a withdrawal, so a restart causes none.
+pub(crate) const PUBLISH_GATEWAY_GRACE: Duration = Duration::from_secs(10);
 
 // self-registration
 

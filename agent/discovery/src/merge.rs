@@ -3,7 +3,6 @@
 //! A name belongs to the first source that has it, and the file is first. Whatever is wrong with
 //! one service or endpoint leaves out only that one.
 
-use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -104,23 +103,23 @@ impl<'a> Merger<'a> {
         let mut targets = BTreeMap::new();
         for endpoint in &service.endpoints {
             for address in self.addresses(&endpoint.host, || describe(service)) {
-                match targets.entry((address, endpoint.port)) {
-                    Entry::Vacant(entry) => drop(entry.insert(endpoint.is_down)),
-                    // A restarted process may be listed again beside its own dead entry.
-                    Entry::Occupied(mut entry) => *entry.get_mut() &= endpoint.is_down,
+                let kept = targets.entry((address, endpoint.port)).or_insert(endpoint);
+                // A restarted process may be listed again beside its own dead entry.
+                if kept.is_down {
+                    *kept = endpoint;
                 }
             }
         }
-        let endpoints = targets.into_iter().map(|((address, target), is_down)| {
+        let endpoints = targets.into_iter().map(|((address, target), listed)| {
             let (ports, udp_ports) = Default::default();
             let mut endpoint = RegistryEndpoint {
                 address,
                 hostname: None,
                 ports,
                 udp_ports,
-                is_down,
-                zone: None,
-                weight: None,
+                is_down: listed.is_down,
+                zone: listed.zone.clone(),
+                weight: listed.weight,
             };
             set_target(&mut endpoint, &port, target);
             endpoint

@@ -20,8 +20,10 @@ use crate::limits;
 use crate::provider::address::is_in_default_virtual_range;
 
 // Response codes (RFC 1035, 4.1.1).
+const FORMERR: u8 = 1;
 const SERVFAIL: u8 = 2;
 const NXDOMAIN: u8 = 3;
+const NOTIMP: u8 = 4;
 const REFUSED: u8 = 5;
 
 /// Clones are cheap. The system's files are read for each lookup, so edits apply at once.
@@ -227,7 +229,7 @@ async fn query_in_order(
     for (attempt, server) in attempts.enumerate() {
         // The library ignores a datagram that is too long or ends inside a record, even with TC
         // set, so a server that is asked again is also asked over TCP.
-        let over_tcp = query_over(NameServerConfig::tcp, *server, name, kind);
+        let over_tcp = query_over(QueryMode::Tcp, *server, name, kind);
         result = tokio::select! {
             result = query(*server, name, kind) => result,
             Ok(records) = over_tcp, if attempt >= servers.len() => Ok(records),
@@ -245,16 +247,44 @@ async fn query(
     name: &str,
     kind: RecordType,
 ) -> Result<Vec<Record>, ResolveError> {
-    query_over(NameServerConfig::udp_and_tcp, server, name, kind).await
+    // Without EDNS, Consul returns three records, and with it as many as fit. It never sets TC.
+    let mode = if kind == RecordType::TXT { QueryMode::Plain } else { QueryMode::Edns };
+    let found = match query_over(mode, server, name, kind).await {
+        // RFC 6891, 7.
+        Err(ResolveError::Code(_, FORMERR | NOTIMP)) if mode == QueryMode::Edns => {
+            query_over(QueryMode::Plain, server, name, kind).await?
+        }
+        other => other?,
+    };
+    let full = match kind == RecordType::SRV {
+        true => limits::DATAGRAM_FULL_SRV_RECORDS,
+        false => limits::DATAGRAM_FULL_ADDRESSES,
+    };
+    if found.len() < full {
+        return Ok(found);
+    }
+    Ok(query_over(QueryMode::Tcp, server, name, kind).await.unwrap_or(found))
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum QueryMode {
+    /// UDP, and TCP if the response is marked as truncated.
+    Plain,
+    /// The same with EDNS.
+    Edns,
+    Tcp,
 }
 
 async fn query_over(
-    transports: fn(IpAddr) -> NameServerConfig,
+    mode: QueryMode,
     server: SocketAddr,
     name: &str,
     kind: RecordType,
 ) -> Result<Vec<Record>, ResolveError> {
-    let mut name_server = transports(server.ip());
+    let mut name_server = match mode {
+        QueryMode::Plain | QueryMode::Edns => NameServerConfig::udp_and_tcp(server.ip()),
+        QueryMode::Tcp => NameServerConfig::tcp(server.ip()),
+    };
     name_server.connections.iter_mut().for_each(|connection| connection.port = server.port());
     let config = ResolverConfig::from_name_servers(vec![name_server]);
     let mut builder = TokioResolver::builder_with_config(config, TokioRuntimeProvider::default());
@@ -265,8 +295,7 @@ async fn query_over(
     options.use_hosts_file = ResolveHosts::Never;
     // The library's own choice may take a port that a component is about to listen on.
     options.os_port_selection = true;
-    // Without EDNS, Consul returns three SRV records and does not say that there are more.
-    options.edns0 = kind == RecordType::SRV;
+    options.edns0 = mode == QueryMode::Edns;
     let lookup = async {
         let mut name = Name::from_ascii(name)?;
         name.set_fqdn(true);

@@ -1,5 +1,6 @@
 //! The task that reads one existing registry, and keeps its last listing on disk.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -10,7 +11,7 @@ use rialto_types::resource::service::ServiceOrigin;
 use rialto_wire::subscribe::Backoff;
 use tokio::sync::watch;
 
-use crate::adapter::{Listing, RegistryReader};
+use crate::adapter::{Instance, Listing, RegistryReader};
 use crate::config::SourceConfig;
 use crate::events::{send_if_changed, sleep_until};
 use crate::limits;
@@ -36,6 +37,7 @@ pub struct SourceWatcher {
     error: Option<String>,
     /// The entries that the adapter cannot read.
     skipped: Vec<String>,
+    is_filtered: bool,
 }
 
 impl SourceWatcher {
@@ -55,8 +57,20 @@ impl SourceWatcher {
                 stored.as_mut().map(|known| Arc::new(translate(&config, known).0));
         });
         let memory = SourceMemory::new(stored.unwrap_or_default(), config.restart_grace);
-        let (local, error, skipped) = Default::default();
-        Self { config, index, state, local, file, metrics, memory, saved, error, skipped }
+        let (local, error, skipped, is_filtered) = Default::default();
+        Self {
+            config,
+            index,
+            state,
+            local,
+            file,
+            metrics,
+            memory,
+            saved,
+            error,
+            skipped,
+            is_filtered,
+        }
     }
 
     pub fn index(&self) -> usize {
@@ -113,13 +127,16 @@ impl SourceWatcher {
         let (published, instances): (Vec<_>, Vec<_>) =
             listing.instances.into_iter().partition(|instance| instance.owner().is_some());
         if self.config.publish.is_some() {
-            let up = instances.iter().filter(|it| !it.is_down).map(|it| it.service.clone());
-            let disabled = published.iter().filter(|it| it.is_down).map(|it| it.service.clone());
-            let (up, disabled) = (up.collect(), disabled.collect());
+            let names = |all: &[Instance], is_down: bool| -> BTreeSet<String> {
+                all.iter().filter(|it| it.is_down == is_down).map(|it| it.service.clone()).collect()
+            };
+            // The copy of a lost machine is down beside that of a live one.
+            let disabled = &names(&published, true) - &names(&published, false);
+            let up = names(&instances, false);
             let local = LocalInstances { up, published: published.len(), disabled };
             send_if_changed(&self.local, Some(local));
         }
-        self.skipped = listing.skipped;
+        (self.skipped, self.is_filtered) = (listing.skipped, listing.is_filtered);
         self.memory.handle_listing(instances, listing.continuity, Instant::now());
     }
 
@@ -180,7 +197,8 @@ impl SourceWatcher {
                  including a chroot",
             )
         } else {
-            Finding::new(&about, FindingLevel::Good, format!("services: {services}"))
+            let hidden = if self.is_filtered { "; ACLs hide further entries" } else { "" };
+            Finding::new(&about, FindingLevel::Good, format!("services: {services}{hidden}"))
         };
         let entries = (!problems.is_empty()).then(|| {
             Finding::new(&format!("entries of {about}"), FindingLevel::Warning, summarize(problems))

@@ -90,6 +90,7 @@ pub(super) fn example(name: &str, metadata: &[(&str, &str)]) -> PublishedService
         service: "books/reviews".parse().expect("a service name"),
         address: [246, 0, 0, 5].into(),
         port: 80,
+        tags: Vec::new(),
         protocol: AppProtocol::Http,
         metadata: metadata.iter().map(|(key, value)| ((*key).into(), (*value).into())).collect(),
     }

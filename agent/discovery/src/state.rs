@@ -2,11 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::num::NonZeroU16;
 use std::sync::Arc;
 use std::time::Duration;
 
 use rialto_types::finding::Finding;
-use rialto_types::id::ServiceName;
+use rialto_types::id::{ServiceName, ZoneName};
 use rialto_types::resource::service::{AppProtocol, ServiceOrigin};
 use serde::{Deserialize, Serialize};
 
@@ -52,6 +53,8 @@ pub(crate) struct SourceEndpoint {
     pub(crate) host: String,
     pub(crate) port: u16,
     pub(crate) is_down: bool,
+    pub(crate) zone: Option<ZoneName>,
+    pub(crate) weight: Option<NonZeroU16>,
 }
 
 /// What a publisher needs to know of its registry's contents.

@@ -10,9 +10,9 @@ use serde::de::value::{Error, StrDeserializer};
 
 use crate::adapter::{EXPORT_KEY, Instance, NAMESPACE_KEY, PORT_KEY, PROTOCOL_KEY};
 use crate::config::{ExportMode, ServiceOverride, SourceCheck, SourceConfig};
-use crate::limits;
 use crate::memory::{KnownInstances, SettledMarks};
 use crate::state::{SourceEndpoint, SourceService, check_interval};
+use crate::{dubbo, limits};
 
 /// The naming rule: lower case, with one `-` for each run of other characters than ASCII letters
 /// and digits, and none at the ends. The result may be too long or empty.
@@ -112,6 +112,10 @@ fn allowed_namespace(config: &SourceConfig, text: &str) -> Option<Namespace> {
     namespace.filter(|it| *it == config.namespace || config.other_namespaces.contains(it))
 }
 
+fn has_export_mark(instance: &Instance, value: &str) -> bool {
+    instance.mark(EXPORT_KEY).is_some_and(|text| text.trim().eq_ignore_ascii_case(value))
+}
+
 struct Translator<'a> {
     config: &'a SourceConfig,
     settings: &'a ServiceOverride,
@@ -126,6 +130,7 @@ impl Translator<'_> {
     fn service(&mut self, first_port: u16, source_size: usize) -> Option<SourceService> {
         let Self { config, settings, .. } = *self;
         let name = self.name()?;
+        self.select_instances();
         let (usable, portless): (Vec<_>, Vec<_>) =
             self.instances.iter().copied().partition(|it| it.port > 0);
         let portless = portless.iter().map(|it| format!("{} has no port", quote(&it.host)));
@@ -150,11 +155,6 @@ impl Translator<'_> {
             ExportMode::Listed => false,
             ExportMode::All => true,
         });
-        let endpoints = usable.iter().map(|instance| SourceEndpoint {
-            host: instance.host.clone(),
-            port: instance.port,
-            is_down: instance.is_down,
-        });
         let is_checked = config.check == SourceCheck::Tcp && protocol != AppProtocol::Udp;
         Some(SourceService {
             name,
@@ -163,8 +163,40 @@ impl Translator<'_> {
             protocol,
             is_exported,
             check_interval: is_checked.then(|| check_interval(source_size)),
-            endpoints: endpoints.collect(),
+            endpoints: usable.iter().map(|instance| self.endpoint(instance)).collect(),
         })
+    }
+
+    fn endpoint(&mut self, instance: &Instance) -> SourceEndpoint {
+        let Instance { host, port, is_down, zone, weight, .. } = instance;
+        let zone = zone.as_deref().map(str::parse).transpose().unwrap_or_else(|error| {
+            self.problems.push(format!("{} counts as having no zone: {error}", quote(host)));
+            None
+        });
+        let weight = weight.and_then(|it| NonZeroU16::new(it.try_into().unwrap_or(u16::MAX)));
+        SourceEndpoint { host: host.clone(), port: *port, is_down: *is_down, zone, weight }
+    }
+
+    /// Leaves out instances by their tags, and those that refuse an export that others ask for.
+    fn select_instances(&mut self) {
+        let Self { config, settings, .. } = *self;
+        let had_instances = !self.instances.is_empty();
+        self.instances.retain(|it| {
+            let has = |tag: &String| it.tags.iter().any(|own| own.eq_ignore_ascii_case(tag));
+            settings.tags.iter().all(has) && !config.exclude_tags.iter().any(has)
+        });
+        if had_instances && self.instances.is_empty() && !settings.tags.is_empty() {
+            self.problems.push("no instance matches its `tags` under `services`".into());
+        }
+        if self.is_exported_by_mark() && !self.is_upgrading {
+            self.instances.retain(|it| !has_export_mark(it, "false"));
+        }
+    }
+
+    fn is_exported_by_mark(&self) -> bool {
+        self.config.export == ExportMode::Marked
+            && self.settings.export.is_none()
+            && self.instances.iter().any(|it| has_export_mark(it, "true"))
     }
 
     /// Whether one of the instances asks for an export.
@@ -263,14 +295,9 @@ impl Translator<'_> {
 
     /// The namespace of a new service, if the instances that export it agree, or else all do.
     fn first_namespace(&self) -> Option<Namespace> {
-        let Self { config, settings, instances, .. } = self;
-        let exports = |it: &Instance| {
-            it.mark(EXPORT_KEY).is_some_and(|text| text.trim().eq_ignore_ascii_case("true"))
-        };
-        let is_marked = config.export == ExportMode::Marked
-            && settings.export.is_none()
-            && instances.iter().any(|it| exports(it));
-        let deciding = instances.iter().filter(|it| !is_marked || exports(it));
+        let Self { config, instances, .. } = self;
+        let is_marked = self.is_exported_by_mark();
+        let deciding = instances.iter().filter(|it| !is_marked || has_export_mark(it, "true"));
         let mut named = deciding.filter_map(|it| match it.mark(NAMESPACE_KEY) {
             Some(text) => allowed_namespace(config, text),
             None => Some(config.namespace.clone()),
@@ -328,6 +355,7 @@ impl Translator<'_> {
             let pairs = chosen.chain(&instance.exported_metadata);
             metadata.extend(pairs.map(|(key, value)| (key.clone(), value.clone())));
         }
+        dubbo::keep_common_tags(&mut metadata, &self.instances);
         let name = self.instances[0].service.clone();
         let bytes: usize = metadata.iter().map(|(key, value)| key.len() + value.len()).sum();
         if name.len() + bytes > limits::METADATA_BYTES_MAX {

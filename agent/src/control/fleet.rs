@@ -48,7 +48,7 @@ pub(super) fn start(
     joined: &Joined<'_>,
     metrics: &Metrics,
     findings: &watch::Sender<Vec<Finding>>,
-    (admin, registrations): (&AgentAdmin, Option<TcpListener>),
+    (admin, outputs, registrations): (&AgentAdmin, &Outputs, Option<TcpListener>),
 ) -> anyhow::Result<Option<FleetProvider>> {
     let RegistrySource::Static(path) = &config.registry else { return Ok(None) };
     let state = watch::Sender::new(DiscoveryState::default());
@@ -56,7 +56,8 @@ pub(super) fn start(
     let metrics = || metrics.discovery.clone();
     let (lookups, wanted) = watch::channel(BTreeSet::new());
     let link = admin.link.subscribe();
-    let snapshot = follow(tasks, config, joined, admin, wanted.clone());
+    let status = watch::Sender::default();
+    let snapshot = follow(tasks, config, joined, admin, wanted.clone(), status.clone());
     for source in &config.discovery.sources {
         let owner = source.publish.as_ref().and_then(|publish| publish.owner.as_ref());
         let owner = owner.map_or(joined.cluster.as_str(), |owner| owner.as_str());
@@ -71,6 +72,8 @@ pub(super) fn start(
                 rules: PublishRules { cluster, namespace, config: publish },
                 registry: adapter.publisher,
                 snapshot: snapshot.clone(),
+                subscription: status.subscribe(),
+                gateways: outputs.gateways.subscribe(),
                 local: watcher.local_instances(),
                 state: state.clone(),
                 metrics: metrics(),
@@ -101,6 +104,7 @@ fn follow(
     joined: &Joined<'_>,
     admin: &AgentAdmin,
     mut names: watch::Receiver<BTreeSet<Lookup>>,
+    status: watch::Sender<subscribe::SubscriptionStatus>,
 ) -> watch::Receiver<Option<Arc<Snapshot>>> {
     let (snapshot, mut roster) = (admin.snapshot.clone(), admin.roster.subscribe());
     let updates = snapshot.subscribe();
@@ -113,7 +117,7 @@ fn follow(
             _ = names.wait_for(|names| publishes || !names.is_empty()) => {}
             _ = roster.wait_for(|roster| !roster.hosts.is_empty()) => {}
         }
-        subscribe::watch_snapshot(subscription, forwarder, watch::Sender::default()).await;
+        subscribe::watch_snapshot(subscription, forwarder, status).await;
     });
     updates
 }

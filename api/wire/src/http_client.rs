@@ -21,7 +21,7 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use tokio_util::either::Either;
 
-use crate::proxy::HttpProxy;
+use crate::proxy::{HttpProxy, OutboundStream};
 
 /// Some firewalls refuse a request without one.
 const USER_AGENT: HeaderValue =
@@ -53,26 +53,30 @@ pub enum Error {
     Exchange(hyper::Error),
 }
 
-type Connection = TokioIo<Either<TcpStream, TlsStream<TcpStream>>>;
+type Connection = TokioIo<Either<OutboundStream, TlsStream<OutboundStream>>>;
+pub(crate) type RequestSender = hyper::client::conn::http1::SendRequest<Full<Bytes>>;
 
 impl Origin {
     /// Sends one HTTP/1.1 request, and returns when the response headers have arrived.
     pub fn send(
         &self,
-        mut request: Request<Bytes>,
+        request: Request<Bytes>,
     ) -> BoxFuture<'_, Result<Response<Incoming>, Error>> {
-        request.headers_mut().entry("user-agent").or_insert(USER_AGENT);
+        Box::pin(async move { send_on(&mut self.open().await?, request).await })
+    }
+
+    pub(crate) fn open(&self) -> BoxFuture<'_, Result<RequestSender, Error>> {
         Box::pin(async move {
             let connection = self.connect(|_| Ok(())).await?;
             let handshake = hyper::client::conn::http1::handshake(connection);
-            let (mut sender, connection) = handshake.await.map_err(Error::Exchange)?;
-            // Ends by itself when the response is read or dropped.
+            let (sender, connection) = handshake.await.map_err(Error::Exchange)?;
+            // Ends by itself when the sender and the response are dropped.
             tokio::spawn(async move {
                 if let Err(error) = connection.await {
                     tracing::debug!(%error, "REST connection ended");
                 }
             });
-            sender.send_request(request.map(Full::new)).await.map_err(Error::Exchange)
+            Ok(sender)
         })
     }
 
@@ -82,18 +86,27 @@ impl Origin {
         configure: fn(&TcpStream) -> io::Result<()>,
     ) -> Result<Connection, Error> {
         let Self { host, port, .. } = self;
-        let stream = match self.proxy {
-            Some(proxy) if host.contains(':') => proxy.connect(&format!("[{host}]:{port}")).await,
-            Some(proxy) => proxy.connect(&format!("{host}:{port}")).await,
-            None => TcpStream::connect((host.as_str(), *port)).await,
+        let target =
+            if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
+        let stream = match self.proxy.filter(|proxy| proxy.is_used_for(&target)) {
+            Some(proxy) => proxy.connect(&target).await,
+            None => TcpStream::connect((host.as_str(), *port)).await.map(OutboundStream::Tcp),
         };
         let stream = stream.map_err(Error::Connect)?;
-        configure(&stream).map_err(Error::Connect)?;
+        configure(stream.tcp()).map_err(Error::Connect)?;
         let Some(tls) = self.tls.clone() else { return Ok(TokioIo::new(Either::Left(stream))) };
         let name = ServerName::try_from(self.host.clone()).map_err(Error::ServerName)?;
         let stream = TlsConnector::from(tls).connect(name, stream).await.map_err(Error::Tls)?;
         Ok(TokioIo::new(Either::Right(stream)))
     }
+}
+
+pub(crate) async fn send_on(
+    sender: &mut RequestSender,
+    mut request: Request<Bytes>,
+) -> Result<Response<Incoming>, Error> {
+    request.headers_mut().entry("user-agent").or_insert(USER_AGENT);
+    sender.send_request(request.map(Full::new)).await.map_err(Error::Exchange)
 }
 
 pub fn with_query(path: &str, query: &[(&str, String)]) -> String {

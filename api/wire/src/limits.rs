@@ -58,6 +58,10 @@ pub(crate) const PROXY_RESPONSE_BYTES_MAX: usize = 16 * 1024;
 pub(crate) const PROXY_RESPONSE_HEADERS_MAX: usize = 64;
 /// Time between two warnings about the proxy, because gateways redial several times a second.
 pub(crate) const PROXY_WARNING_INTERVAL: Duration = Duration::from_secs(30);
+/// How long a connection to a registry may idle and still be used; servers wait at least 5 s.
+pub const WEB_IDLE_TIME_MAX: Duration = Duration::from_secs(2);
+/// The interval and timeout for resolving a gateway's advertised host name.
+pub const ADVERTISE_LOOKUP_INTERVAL: Duration = Duration::from_secs(5);
 /// Connections without a client certificate, which only joining needs: how many a listener keeps,
 /// and for how long. The rest of its connections is left for components that have joined.
 pub(crate) const ANONYMOUS_CONNECTIONS_MAX: usize = 1024;

@@ -1,8 +1,9 @@
 //! The HTTP proxy through which a site without direct access reaches the control plane and the
 //! gateways of other clusters. The proxy carries TLS that it cannot read (RFC 9110, 9.3.6).
 
+use std::path::{Path, PathBuf};
 use std::str::FromStr;
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Instant;
 use std::{fmt, io};
 
@@ -10,10 +11,19 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use http::uri::Authority;
 use percent_encoding::percent_decode_str;
+use rustls::ClientConfig;
+use rustls::pki_types::ServerName;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
 
 use crate::limits;
+
+mod bypass;
+mod stream;
+
+use bypass::BypassRule;
+pub use stream::OutboundStream;
 
 static INSTALLED: OnceLock<HttpProxy> = OnceLock::new();
 
@@ -23,6 +33,11 @@ pub struct HttpProxy {
     address: String,
     /// `USER:PASSWORD` in base64.
     credentials: Option<String>,
+    /// The name in the certificate of an `https` proxy.
+    server_name: Option<ServerName<'static>>,
+    ca_file: Option<PathBuf>,
+    tls: Option<Arc<ClientConfig>>,
+    bypass: Vec<BypassRule>,
     /// Unset in a control plane node, which reaches the other nodes directly.
     pub leads_to_control_plane: bool,
     last_warning: Mutex<Option<Instant>>,
@@ -30,13 +45,36 @@ pub struct HttpProxy {
 
 /// The message does not quote the URL, which may have a password.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "the proxy must be `http://HOST:PORT` or `http://USER:PASSWORD@HOST:PORT`, with special \
-     characters of the user and password percent-encoded"
-)]
-pub struct InvalidProxy;
+pub enum InvalidProxy {
+    #[error(
+        "the proxy must be `http://HOST:PORT` or `http://USER:PASSWORD@HOST:PORT`, or the same \
+         with `https`, with special characters of the user and password percent-encoded"
+    )]
+    Url,
+    #[error("the proxy's URL may have only the parameters `noProxy` and, with `https`, `caFile`")]
+    Parameter,
+    #[error("item {0} of `noProxy` must be a domain, an IP address or a CIDR range, with no port")]
+    Bypass(usize),
+}
 
 impl HttpProxy {
+    /// Prepares TLS to an `https` proxy. `load` gets the URL's `caFile`.
+    pub fn with_tls<E>(
+        mut self,
+        load: impl FnOnce(Option<&Path>, &[u8]) -> Result<Arc<ClientConfig>, E>,
+    ) -> Result<Self, E> {
+        if self.server_name.is_some() {
+            self.tls = Some(load(self.ca_file.as_deref(), b"http/1.1")?);
+        }
+        Ok(self)
+    }
+
+    /// Whether `noProxy` does not list the host of `target`, which is `HOST:PORT`.
+    pub fn is_used_for(&self, target: &str) -> bool {
+        let host = target.rsplit_once(':').map_or(target, |(host, _)| host);
+        !self.bypass.iter().any(|rule| rule.matches(host))
+    }
+
     /// Makes this the proxy of the process. Only the first call has an effect.
     pub fn install(self) {
         INSTALLED.get_or_init(|| self);
@@ -48,7 +86,7 @@ impl HttpProxy {
 
     /// Opens a connection to `target`, which is `HOST:PORT`. The proxy resolves the name. The
     /// caller sets the time limit.
-    pub async fn connect(&self, target: &str) -> io::Result<TcpStream> {
+    pub async fn connect(&self, target: &str) -> io::Result<OutboundStream> {
         self.try_connect(target).await.map_err(|error| {
             let error = io::Error::new(error.kind(), format!("proxy {self}: {error}"));
             if self.is_warning_due() {
@@ -58,14 +96,21 @@ impl HttpProxy {
         })
     }
 
-    async fn try_connect(&self, target: &str) -> io::Result<TcpStream> {
+    async fn try_connect(&self, target: &str) -> io::Result<OutboundStream> {
         let target: Authority = target.parse().map_err(io::Error::other)?;
         let mut request = format!("CONNECT {target} HTTP/1.1\r\nHost: {target}\r\n");
         if let Some(credentials) = &self.credentials {
             request.extend(["Proxy-Authorization: Basic ", credentials, "\r\n"]);
         }
         request.push_str("\r\n");
-        let mut stream = TcpStream::connect(&self.address).await?;
+        let socket = TcpStream::connect(&self.address).await?;
+        let mut stream = match (self.server_name.clone(), self.tls.clone()) {
+            (None, _) => OutboundStream::Tcp(socket),
+            (Some(name), Some(tls)) => {
+                Box::pin(TlsConnector::from(tls).connect(name, socket)).await?.into()
+            }
+            (Some(_), None) => return Err(io::Error::other("its CA certificates are not loaded")),
+        };
         stream.write_all(request.as_bytes()).await?;
         let status = read_status(&mut stream).await?;
         let next_step = match status {
@@ -89,7 +134,7 @@ impl HttpProxy {
 
 /// Reads the response's headers. Nothing of the tunnel follows them, because a TLS server waits for
 /// its client.
-async fn read_status(stream: &mut TcpStream) -> io::Result<u16> {
+async fn read_status(stream: &mut OutboundStream) -> io::Result<u16> {
     let mut response = Vec::with_capacity(limits::PROXY_RESPONSE_BYTES_MAX);
     loop {
         let room = limits::PROXY_RESPONSE_BYTES_MAX.saturating_sub(response.len());
@@ -110,13 +155,31 @@ impl FromStr for HttpProxy {
     type Err = InvalidProxy;
 
     fn from_str(url: &str) -> Result<Self, InvalidProxy> {
-        let (scheme, rest) = url.trim().split_once("://").ok_or(InvalidProxy)?;
-        let rest = rest.strip_suffix('/').unwrap_or(rest);
-        let (user, address) = rest.rsplit_once('@').unwrap_or(("", rest));
-        let authority: Authority = address.parse().map_err(|_| InvalidProxy)?;
-        let has_port = authority.port_u16().is_some_and(|port| port > 0);
-        if !scheme.eq_ignore_ascii_case("http") || authority.host().is_empty() || !has_port {
-            return Err(InvalidProxy);
+        let (scheme, rest) = url.trim().split_once("://").ok_or(InvalidProxy::Url)?;
+        let (user, rest) = rest.rsplit_once('@').unwrap_or(("", rest));
+        let (address, query) = rest.split_once('?').unwrap_or((rest, ""));
+        let address = address.strip_suffix('/').unwrap_or(address);
+        let authority: Authority = address.parse().map_err(|_| InvalidProxy::Url)?;
+        let host = authority.host().trim_matches(['[', ']']);
+        if host.is_empty() || authority.port_u16().is_none_or(|port| port == 0) {
+            return Err(InvalidProxy::Url);
+        }
+        let server_name = match scheme.to_ascii_lowercase().as_str() {
+            "http" => None,
+            "https" => Some(ServerName::try_from(host.to_owned()).map_err(|_| InvalidProxy::Url)?),
+            _ => return Err(InvalidProxy::Url),
+        };
+        let (mut ca_file, mut bypass) = (None, Vec::new());
+        for pair in query.split_terminator('&') {
+            match percent_decode_str(pair).decode_utf8_lossy().split_once('=') {
+                Some(("caFile", path)) if server_name.is_some() => ca_file = Some(path.into()),
+                Some(("noProxy", list)) => {
+                    for (at, item) in list.split_terminator(',').enumerate() {
+                        bypass.push(BypassRule::parse(item).ok_or(InvalidProxy::Bypass(at + 1))?);
+                    }
+                }
+                _ => return Err(InvalidProxy::Parameter),
+            }
         }
         let credentials = (!user.is_empty()).then(|| {
             let mut pair: Vec<u8> = percent_decode_str(user).collect();
@@ -126,6 +189,10 @@ impl FromStr for HttpProxy {
         Ok(Self {
             address: address.into(),
             credentials,
+            server_name,
+            ca_file,
+            tls: None,
+            bypass,
             leads_to_control_plane: true,
             last_warning: Mutex::default(),
         })

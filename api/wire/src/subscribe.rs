@@ -8,6 +8,7 @@
 //!
 //! A broken stream reconnects with backoff. An older revision is never accepted.
 
+mod advertise;
 mod assembly;
 mod backoff;
 mod component;
@@ -32,6 +33,7 @@ use tokio::sync::watch;
 
 use crate::grpc::Routing;
 
+pub use advertise::{AdvertisedAddress, InvalidAdvertisedAddress};
 pub use assembly::{AssembledSnapshot, Assembler, DeltaError, EncodedSnapshot};
 pub use backoff::Backoff;
 pub use component::JoinedComponent;

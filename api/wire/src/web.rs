@@ -3,20 +3,21 @@
 
 use std::fmt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::time::Duration;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use http::uri::Authority;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, Uri};
 use http_body_util::{BodyExt as _, Limited};
+use hyper::body::Incoming;
 use rustls::pki_types::{CertificateDer, InvalidDnsNameError};
 use rustls::{ClientConfig, RootCertStore};
 use serde::{Deserialize, Serialize};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
-use crate::http_client::{self, with_query};
+use crate::http_client::{self, RequestSender, send_on, with_query};
 use crate::identity::crypto;
 use crate::limits;
 
@@ -217,14 +218,10 @@ impl ExternalServer {
         }
         let authority = authority.parse().expect("read from a URL");
         let bytes_max = limits::WEB_RESPONSE_BYTES_MAX;
-        exchange(
-            request,
-            authority,
-            *is_secure,
-            Connector::new(&self.ca_file, &self.connection),
-            bytes_max,
-        )
-        .await
+        let connector = Connector::new(&self.ca_file, &self.connection);
+        IdleConnections::default()
+            .exchange(request, (authority, *is_secure), connector, bytes_max)
+            .await
     }
 }
 
@@ -234,51 +231,91 @@ pub async fn fetch(
     connector: Connector,
     limit: Duration,
 ) -> Result<Response<Bytes>, FetchError> {
-    fetch_up_to(request, connector, limit, limits::WEB_RESPONSE_BYTES_MAX).await
+    IdleConnections::default()
+        .fetch(request, connector, limit, limits::WEB_RESPONSE_BYTES_MAX)
+        .await
 }
 
-/// Like [`fetch`], for a response body of up to `bytes_max`.
-pub async fn fetch_up_to(
-    mut request: Request<Bytes>,
-    connector: Connector,
-    limit: Duration,
-    bytes_max: usize,
-) -> Result<Response<Bytes>, FetchError> {
-    let url = std::mem::take(request.uri_mut());
-    let invalid = || Error::Url(InvalidBaseUrl::Malformed(url.to_string()));
-    let authority = url.authority().cloned().ok_or_else(invalid)?;
-    if let Some(target) = url.path_and_query() {
-        *request.uri_mut() = target.clone().into();
+/// A server's authority, and whether it uses TLS.
+type ServerKey = (Authority, bool);
+
+/// Open connections for a series of idempotent requests with one [`Connector`]. A request that
+/// fails on a reused connection is sent again on a new one.
+#[derive(Debug, Default)]
+pub struct IdleConnections(Mutex<Vec<(ServerKey, Instant, RequestSender)>>);
+
+impl IdleConnections {
+    /// Like [`fetch`], for a response body of up to `bytes_max`.
+    pub async fn fetch(
+        &self,
+        mut request: Request<Bytes>,
+        connector: Connector,
+        limit: Duration,
+        bytes_max: usize,
+    ) -> Result<Response<Bytes>, FetchError> {
+        let url = std::mem::take(request.uri_mut());
+        let invalid = || Error::Url(InvalidBaseUrl::Malformed(url.to_string()));
+        let authority = url.authority().cloned().ok_or_else(invalid)?;
+        if let Some(target) = url.path_and_query() {
+            *request.uri_mut() = target.clone().into();
+        }
+        let server = (authority, url.scheme_str() != Some("http"));
+        let response = self.exchange(request, server, connector, bytes_max);
+        timeout(limit, response).await.unwrap_or(Err(FetchError::Timeout(limit)))
     }
-    let is_secure = url.scheme_str() != Some("http");
-    let response = exchange(request, authority, is_secure, connector, bytes_max);
-    timeout(limit, response).await.unwrap_or(Err(FetchError::Timeout(limit)))
+
+    async fn exchange(
+        &self,
+        mut request: Request<Bytes>,
+        server: ServerKey,
+        connector: Connector,
+        bytes_max: usize,
+    ) -> Result<Response<Bytes>, FetchError> {
+        let host = HeaderValue::from_str(server.0.as_str()).expect("part of a URL");
+        request.headers_mut().entry("host").or_insert(host);
+        let (sender, response) = if let Some(mut sender) = self.take(&server)
+            && sender.ready().await.is_ok()
+            && let Ok(response) = send_on(&mut sender, request.clone()).await
+        {
+            (sender, response)
+        } else {
+            connect_and_send(request, server.clone(), connector).await?
+        };
+        let (head, body) = response.into_parts();
+        let body = Limited::new(body, bytes_max).collect().await.map_err(FetchError::Body)?;
+        let mut idle = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        idle.push((server, Instant::now(), sender));
+        Ok(Response::from_parts(head, body.to_bytes()))
+    }
+
+    fn take(&self, server: &ServerKey) -> Option<RequestSender> {
+        let mut idle = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        idle.retain(|(_, since, _)| since.elapsed() < limits::WEB_IDLE_TIME_MAX);
+        let at = idle.iter().rposition(|(own, ..)| own == server)?;
+        Some(idle.remove(at).2)
+    }
 }
 
-async fn exchange(
-    mut request: Request<Bytes>,
-    authority: Authority,
-    is_secure: bool,
+async fn connect_and_send(
+    request: Request<Bytes>,
+    (authority, is_secure): ServerKey,
     connector: Connector,
-    bytes_max: usize,
-) -> Result<Response<Bytes>, FetchError> {
-    let host = HeaderValue::from_str(authority.as_str()).expect("part of a URL");
-    request.headers_mut().entry("host").or_insert(host);
+) -> Result<(RequestSender, Response<Incoming>), FetchError> {
     let port = authority.port_u16().unwrap_or(if is_secure { 443 } else { 80 });
     // Loading the system's roots reads some hundred files.
     let origin =
         spawn_blocking(move || connector.origin(authority.host(), port, is_secure, b"http/1.1"));
     let origin = origin.await.expect("it does not panic")?;
-    let response = origin.send(request).await.map_err(|error| match error {
+    let failed = |error| match error {
         http_client::Error::Connect(error) | http_client::Error::Tls(error) => {
             FetchError::Unreachable(error)
         }
         http_client::Error::ServerName(error) => Error::Host(origin.host.clone(), error).into(),
         http_client::Error::Exchange(error) => FetchError::Exchange(error),
-    });
-    let (head, body) = response?.into_parts();
-    let body = Limited::new(body, bytes_max).collect();
-    Ok(Response::from_parts(head, body.await.map_err(FetchError::Body)?.to_bytes()))
+    };
+    let mut sender = origin.open().await.map_err(failed)?;
+    let response = send_on(&mut sender, request).await.map_err(failed)?;
+    Ok((sender, response))
 }
 
 #[cfg(test)]

@@ -43,7 +43,7 @@ pub struct Join {
     #[arg(long)]
     outbound_only: bool,
     /// An HTTP proxy for connections to the control plane and to other clusters' gateways:
-    /// `http://[USER:PASSWORD@]HOST:PORT`
+    /// `http[s]://[USER:PASSWORD@]HOST:PORT`
     #[arg(long, value_name = "URL", env = "RIALTO_PROXY", hide_env_values = true)]
     proxy: Option<String>,
     /// The machine's name in its fleet [default: its host name]

@@ -65,7 +65,8 @@ struct StartOptions {
     )]
     log: String,
     /// An HTTP proxy for connections to the control plane and to other clusters' gateways:
-    /// `http://[USER:PASSWORD@]HOST:PORT`; a control plane node uses it for its identity provider
+    /// `http[s]://[USER:PASSWORD@]HOST:PORT`; a control plane node uses it for its identity
+    /// provider
     #[arg(long, value_name = "URL", env = "RIALTO_PROXY", hide_env_values = true)]
     proxy: Option<String>,
 }
@@ -214,6 +215,8 @@ fn load_and_run<C: ComponentConfig, F: Future<Output = anyhow::Result<()>>>(
     let proxy = start.proxy.as_deref().filter(|url| !url.trim().is_empty());
     let proxy = proxy.map(str::parse::<HttpProxy>).transpose();
     let proxy = proxy.context("`--proxy` or RIALTO_PROXY is not valid")?;
+    let proxy = proxy.map(|it| it.with_tls(rialto_wire::web::tls_config)).transpose();
+    let proxy = proxy.context("the proxy's certificate cannot be verified")?;
     if start.check {
         let text = config::check_files(path, &config)?;
         return print::text(&text).map_err(|failure| anyhow::anyhow!(failure.render()));

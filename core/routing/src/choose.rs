@@ -528,8 +528,11 @@ pub(crate) fn find_service<'a>(
         let udp = entry.udp_ports.iter().map(|port| format!("{}/UDP", port.port));
         let ports: Vec<String> = tcp.chain(udp).collect();
         let of = if transport == Transport::Udp { "/UDP" } else { "" };
-        let text =
+        let mut text =
             format!("`{service}` has no port {port}{of}; it is exported with {}", ports.join(", "));
+        if snapshot.hosts.values().any(|host| host.external && host.service == *service) {
+            text.push_str("; add the port to its ExternalService, which takes the whole host name");
+        }
         return Err(CallError::new(Code::NotExported, text));
     }
     Ok(entry)

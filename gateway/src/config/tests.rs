@@ -27,7 +27,10 @@ fn a_minimal_configuration_uses_defaults() {
 fn an_outbound_only_gateway_needs_no_address_and_may_advertise_none() {
     let text = format!("{}  outboundOnly: true\n", LEAST.replace("10.0.0.1", "0.0.0.0"));
     parse(&text).check().expect("is usable");
-    assert_eq!(parse(&text).advertise_address(), Some(GatewayAddress::OUTBOUND_ONLY));
+    assert_eq!(
+        parse(&text).advertise_address(),
+        Some(AdvertisedAddress::Ip(GatewayAddress::OUTBOUND_ONLY))
+    );
     let config = parse(&format!("{text}  advertise: 192.0.2.1:443\n"));
     assert!(matches!(config.check(), Err(Error::OutboundOnly)));
 }

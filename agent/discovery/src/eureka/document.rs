@@ -28,6 +28,7 @@ struct Entry {
     id: String,
     /// The name that Spring Cloud's clients look up.
     vip_address: String,
+    host_name: Option<String>,
     is_secure: bool,
     lease_seconds: u64,
     registered_at: u64,
@@ -96,6 +97,14 @@ impl Applications {
         self.entries.append(&mut entries);
     }
 
+    pub(super) fn use_host_names(&mut self) {
+        for entry in &mut self.entries {
+            if let Some(name) = entry.host_name.take() {
+                entry.instance.host = name;
+            }
+        }
+    }
+
     /// Replaces `registrations`, which are those of the previous listing. If none of them is left,
     /// the server has restarted, even if most instances have already registered again.
     pub(super) fn into_listing(mut self, registrations: &mut BTreeSet<Registration>) -> Listing {
@@ -108,6 +117,7 @@ impl Applications {
         Listing {
             instances: self.entries.into_iter().map(|entry| entry.instance).collect(),
             skipped: self.skipped,
+            is_filtered: false,
             continuity: if has_restarted { Continuity::Broken } else { Continuity::Unknown },
         }
     }
@@ -137,7 +147,13 @@ impl Entry {
             return Err("has no enabled port");
         }
         let port = read_port(&fields[if is_secure { "securePort" } else { "port" }]["$"]);
+        // Spring Cloud's load balancer reads these two keys, and takes a weight of 0 for 1.
+        let zone = text(&fields["metadata"]["zone"]);
+        let weight = scalar(&fields["metadata"]["weight"]).and_then(|it| it.parse().ok());
+        let cloud_zone = text(&fields["dataCenterInfo"]["metadata"]["availability-zone"]);
         let mut instance = Instance {
+            zone: zone.or(cloud_zone).map(str::to_owned),
+            weight: weight.filter(|weight| *weight > 1),
             host: host.into(),
             port: port.ok_or("has no port between 1 and 65535")?,
             is_down: fields["status"] != "UP",
@@ -152,6 +168,7 @@ impl Entry {
             application: application.into(),
             id: id.into(),
             vip_address: text(&fields["vipAddress"]).unwrap_or_default().into(),
+            host_name: text(&fields["hostName"]).map(str::to_owned),
             is_secure,
             lease_seconds: lease("durationInSecs"),
             registered_at: lease("registrationTimestamp"),
@@ -202,6 +219,7 @@ pub(super) fn render(
         is_secure: spring_cloud::is_secure(service),
         lease_seconds: lease.as_secs(),
         registered_at: 0,
+        host_name: None,
         instance: Instance {
             host: service.address.to_string(),
             port: service.port,

@@ -140,3 +140,15 @@ fn a_configuration_error_names_the_field() {
     let short = json!({ "urls": ["http://eureka.test/eureka"], "leaseDuration": "10s" });
     assert!(error(short).contains("`eureka.leaseDuration` must be between"));
 }
+
+#[test]
+fn an_instance_has_its_zone_its_weight_and_on_request_its_host_name() {
+    let body = serde_json::json!({"applications": {"application": {"name": "A", "instance": {
+        "hostName": "a.test", "ipAddr": "10.0.0.1", "port": {"$": 80, "@enabled": "true"},
+        "metadata": {"weight": "5"}, "dataCenterInfo": {"metadata": {"availability-zone": "z1"}},
+    }}}});
+    let mut applications = Applications::parse(body.to_string().as_bytes()).expect("valid");
+    applications.use_host_names();
+    let it = applications.into_listing(&mut BTreeSet::new()).instances.remove(0);
+    assert_eq!((&*it.host, it.zone.as_deref(), it.weight), ("a.test", Some("z1"), Some(5)));
+}

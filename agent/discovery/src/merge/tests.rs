@@ -11,6 +11,8 @@ fn service(name: &str, original: &str, hosts: &[&str]) -> SourceService {
         host: host.trim_end_matches('!').into(),
         port: 8080,
         is_down: host.ends_with('!'),
+        zone: None,
+        weight: None,
     });
     let source = "consul".parse().expect("a name");
     SourceService {
@@ -112,4 +114,14 @@ fn an_endpoint_has_one_valid_address_or_name() {
         fields,
         ["endpoints[0]", "endpoints[1]", "endpoints[2].host", "endpoints[3].hostname"]
     );
+}
+
+#[test]
+fn zone_and_weight_are_those_of_the_entry_that_is_up() {
+    let mut web = service("shop/web", "web", &["10.0.0.1!", "10.0.0.1"]);
+    let placement = ("z1".parse().ok(), 5.try_into().ok());
+    (web.endpoints[1].zone, web.endpoints[1].weight) = placement.clone();
+    let merged = merge(&Registry::default(), [&web].into_iter(), &Names::new());
+    let endpoint = merged.registry.services[&web.name].endpoints[0].clone();
+    assert_eq!((endpoint.zone, endpoint.weight), placement);
 }

@@ -1,7 +1,7 @@
 //! Decides which services to publish, and which writes get a registry there. Pure.
 
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rialto_types::id::{ClusterName, Namespace};
 use rialto_types::snapshot::{ServiceEntry, Snapshot};
@@ -101,6 +101,7 @@ impl PublishRules {
             address,
             port: port.port.get(),
             protocol: port.app_protocol,
+            tags: self.config.tags.iter().chain(&settings.tags).cloned().collect(),
             metadata: metadata.map(|(key, value)| (key.clone(), value.clone())).collect(),
         })
     }
@@ -112,4 +113,22 @@ pub(super) fn plan<'a>(wanted: &'a BTreeMap<String, Record>, held: &'a [Record])
     let (keep, put) = wanted.values().partition(|record| by_id.get(&record.id) == Some(record));
     let delete = held.iter().filter(|record| !wanted.contains_key(&record.id)).collect();
     Plan { put, delete, keep }
+}
+
+impl Plan<'_> {
+    /// Restricts an agent whose snapshot may be outdated, so that it does not undo the writes of
+    /// another machine's agent. It still follows local instances, and refills an empty registry.
+    ///
+    /// `known` is all that its snapshot could publish, and `previous` what it wanted last time.
+    pub(super) fn defer_to_others(
+        &mut self,
+        held: &[Record],
+        known: &BTreeMap<String, Record>,
+        previous: &BTreeMap<String, Record>,
+    ) {
+        let held: BTreeSet<&String> = held.iter().map(|it| &it.id).collect();
+        let is_new = |id: &String| !held.contains(id) && !previous.contains_key(id);
+        self.put.retain(|it| held.is_empty() || is_new(&it.id));
+        self.delete.retain(|it| known.get(&it.id) == Some(it));
+    }
 }

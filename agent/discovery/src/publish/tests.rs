@@ -78,3 +78,19 @@ fn only_differences_are_written() {
     let expected = plan::Plan { put: vec![&changed, &new], delete: vec![&gone], keep: vec![&same] };
     assert_eq!(plan::plan(&wanted, &held), expected);
 }
+
+#[test]
+fn an_agent_that_is_cut_off_does_not_undo_the_writes_of_another() {
+    let record = |id: &str, port: u16| Record { id: id.into(), content: json!(port) };
+    let records = |ids: &str| ids.split(' ').map(|id| (id.into(), record(id, 1))).collect();
+    let known = records("moved removed yields returns");
+    let (previous, wanted) = (records("moved removed yields"), records("moved removed returns"));
+    let writes = |held: &[Record]| {
+        let mut plan = plan::plan(&wanted, held);
+        plan.defer_to_others(held, &known, &previous);
+        [plan.put, plan.delete].map(|all| Vec::from_iter(all.iter().map(|it| &*it.id)).join(" "))
+    };
+    let held = [record("moved", 2), record("added", 1), record("yields", 1)];
+    assert_eq!(writes(&held), ["returns", "yields"]);
+    assert_eq!(writes(&[]), ["moved removed returns", ""]);
+}

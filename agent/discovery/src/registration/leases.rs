@@ -148,6 +148,8 @@ impl Leases {
                 host: address.ip().to_string(),
                 port: address.port(),
                 is_down: false,
+                zone: None,
+                weight: None,
             });
             let metadata = BTreeMap::new();
             Some(SourceService {

@@ -35,6 +35,12 @@ fn respond(query: &[u8], is_udp: bool) -> Vec<u8> {
             fail(ResponseCode::Refused)
         }
         ("odd.test.", _) => fail(ResponseCode::Unknown(12)),
+        ("old.test.", _) if query.edns.is_some() => fail(ResponseCode::FormErr),
+        ("few.test." | "old.test.", RecordType::A) if query.edns.is_none() => {
+            (1..=3).map(a).collect()
+        }
+        ("few.test.", RecordType::A) => (1..=8).map(a).collect(),
+        ("many.test.", RecordType::A) => (1..=if is_udp { 60 } else { 90 }).map(a).collect(),
         ("large.test.", RecordType::A) if !is_udp => (1..=200).map(a).collect(),
         ("cut.test." | "long.test.", RecordType::A) => (1..=50).map(a).collect(),
         ("large.test." | "referred.test.", _) => Vec::new(),
@@ -195,4 +201,13 @@ async fn an_endpoints_name_never_resolves_to_a_virtual_ip() {
     assert_eq!(lookup("orders").await, Ok(vec![[10, 0, 0, 5].into()]));
     assert_eq!(lookup("only-virtual.test").await, Err(EndpointError::Virtual));
     assert_eq!(lookup("missing.test").await, Err(ResolveError::NotFound.into()));
+}
+
+#[tokio::test]
+async fn all_addresses_are_found_although_the_server_does_not_mark_truncation() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let resolver = resolver(&dir).await;
+    for (name, count) in [("few.test.", 8), ("many.test.", 90), ("old.test.", 3)] {
+        assert_eq!(resolver.lookup_host(name).await.expect(name).records.len(), count);
+    }
 }

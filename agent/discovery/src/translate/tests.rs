@@ -185,3 +185,36 @@ fn instances_with_different_interfaces_and_unused_settings_are_reported() {
     assert!(problems.concat().contains("`10.0.0.1:1` and `10.0.0.1:3` differ"), "{problems:?}");
     assert_eq!(unmatched_settings(&config, memory.known()), ["`greter`"]);
 }
+
+#[test]
+fn instances_are_selected_by_tags_and_by_their_export_mark() {
+    let instance = |port, tag: &str, export: &str| Instance {
+        service: "db".into(),
+        port,
+        tags: vec![tag.into()],
+        metadata: [(EXPORT_KEY.into(), export.into())].into(),
+        ..Instance::default()
+    };
+    let all = [
+        instance(1, "Primary", "true"),
+        instance(2, "replica", "false"),
+        instance(3, "canary", "true"),
+    ];
+    for (config, expected) in [
+        ("", &[1, 3][..]),
+        ("export: All", &[1, 2, 3]),
+        ("export: All, excludeTags: [canary]", &[1, 2]),
+        ("services: {db: {tags: [primary]}}", &[1]),
+        ("services: {db: {tags: [primary, canary]}}", &[]),
+    ] {
+        let text = format!("{{name: consul, namespace: shop, {config}}}");
+        let mut memory = SourceMemory::new(KnownInstances::default(), Duration::ZERO);
+        memory.handle_listing(all.to_vec(), Continuity::Unbroken, Instant::now());
+        let (services, problems) =
+            translate(&serde_saphyr::from_str(&text).expect("valid"), memory.known_mut());
+        let ports: Vec<u16> =
+            services.iter().flat_map(|it| &it.endpoints).map(|it| it.port).collect();
+        assert_eq!(ports, expected, "{config}");
+        assert_eq!(problems.is_empty(), !expected.is_empty(), "{problems:?}");
+    }
+}

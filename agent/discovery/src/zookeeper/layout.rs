@@ -230,7 +230,9 @@ fn read_definition(data: &[u8]) -> Result<Node, &'static str> {
     }
     let definition: Definition = serde_json::from_slice(spring_cloud::without_bom(data))
         .map_err(|_| "is not the definition of a Dubbo service")?;
-    let parameters = spring_cloud::read_metadata(&definition.parameters);
+    let mut parameters = spring_cloud::read_metadata(&definition.parameters);
+    // All instances share a definition, which has the tag of its last writer.
+    parameters.remove(dubbo::TAG_KEY);
     let path = parameters.get("interface").ok_or("has no parameter `interface`")?.clone();
     let (protocol, authority) = Default::default();
     Ok(Node::Definition(ProviderUrl { protocol, authority, path, parameters }))

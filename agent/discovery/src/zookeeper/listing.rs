@@ -7,7 +7,11 @@ use rialto_types::resource::service::AppProtocol;
 
 use super::layout::Node;
 use crate::adapter::{Instance, Listing};
-use crate::dubbo::{PROTOCOLS, ProviderUrl};
+use crate::dubbo::{PROTOCOLS, ProviderUrl, TAG_KEY};
+use crate::spring_cloud;
+
+/// A provider's parameter that names its service, instead of its application.
+const SERVICE_KEY: &str = "rialto-service";
 
 /// One port of one instance of a Dubbo application.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -77,6 +81,9 @@ impl<'a> Nodes<'a> {
         for (server, urls) in &self.providers {
             let instance = servers.entry(*server).or_default();
             instance.is_down = urls.iter().all(|url| is_disabled(url));
+            let tag = urls[0].parameter(TAG_KEY);
+            let tag = tag.filter(|_| urls.iter().all(|url| url.parameter(TAG_KEY) == tag));
+            instance.tags.extend(tag.map(str::to_owned));
             for url in urls {
                 add_interface(instance, url);
                 let ours = url.parameters.iter().filter(|(key, _)| key.starts_with("rialto-"));
@@ -131,8 +138,31 @@ fn is_disabled(url: &ProviderUrl) -> bool {
 
 fn add_interface(instance: &mut Instance, url: &ProviderUrl) {
     instance.exported_metadata.extend([url.exported()]);
-    let is_h2c = url.protocol == "tri" && url.parameter("ssl-enabled") != Some("true");
-    instance.protocol = Some(if is_h2c { AppProtocol::Http2 } else { AppProtocol::Tcp });
+    instance.protocol =
+        Some(if url.protocol == "tri" { AppProtocol::Http2 } else { AppProtocol::Tcp });
+    if url.parameter("ssl-enabled") == Some("true") {
+        spring_cloud::mark_secure(instance);
+    }
+}
+
+/// One virtual IP cannot route by tag. As in Dubbo, untagged providers may serve any consumer,
+/// while tagged ones beside them must not get the calls of untagged consumers.
+fn separate_tags(instances: &mut Vec<Instance>, skipped: &mut BTreeSet<String>) {
+    let mut tags: BTreeMap<String, BTreeSet<Option<String>>> = BTreeMap::new();
+    for instance in instances.iter().filter(|it| it.owner().is_none()) {
+        tags.entry(instance.service.clone()).or_default().insert(instance.tags.first().cloned());
+    }
+    tags.retain(|_, tags| tags.len() > 1);
+    skipped.extend(tags.iter().map(|(service, tags)| {
+        let effect =
+            if tags.contains(&None) { "only untagged ones get calls" } else { "tags are ignored" };
+        format!(
+            "providers of {service:?} differ in `{TAG_KEY}`, so {effect}; give those of each tag \
+             their own `{SERVICE_KEY}`"
+        )
+    }));
+    let has_untagged = |it: &Instance| tags.get(&it.service).is_some_and(|it| it.contains(&None));
+    instances.retain(|it| it.tags.is_empty() || it.owner().is_some() || !has_untagged(it));
 }
 
 /// A service has one port, so an application with both protocols is also the service `NAME-tri`.
@@ -150,9 +180,10 @@ fn name_services(servers: Servers<'_>, skipped: &mut BTreeSet<String>) -> Vec<In
             continue;
         }
         let is_second = protocol != PROTOCOLS[0] && with_dubbo.contains(application);
-        let service =
-            if is_second { format!("{application}-{protocol}") } else { application.into() };
+        let name = instance.mark(SERVICE_KEY).map_or(application, String::as_str);
+        let service = if is_second { format!("{name}-{protocol}") } else { name.into() };
         instances.push(Instance { service, host: host.into(), port, ..instance });
     }
+    separate_tags(&mut instances, skipped);
     instances
 }

@@ -192,3 +192,30 @@ fn a_configuration_error_names_the_field() {
         assert!(error(config).contains("dubboPath"), "{path}");
     }
 }
+
+/// One provider of the application `a` for each text of further parameters.
+fn providers(parameters: &[&str]) -> Listing {
+    let url = |(at, more)| provider(&format!("dubbo://10.0.0.{at}:1/a.B?application=a&{more}"));
+    listing(&parameters.iter().enumerate().map(url).collect::<String>())
+}
+
+#[test]
+fn tls_and_a_common_tag_reach_the_consumers_of_another_fleet() {
+    for (other, expected) in [("dubbo.tag=gray", &["gray"][..]), ("dubbo.tag=blue", &[])] {
+        let read = providers(&["dubbo.tag=gray&ssl-enabled=true", other]);
+        let mut service = crate::spring_cloud::example("a", &[]);
+        service.metadata = read.instances[0].exported_metadata.clone();
+        crate::dubbo::keep_common_tags(&mut service.metadata, &Vec::from_iter(&read.instances));
+        let records = layout().render("west", &service).expect("valid");
+        assert!(records[0].id.contains("ssl-enabled%3Dtrue"), "{records:?}");
+        assert_eq!(read_back(&records)[0].tags, expected);
+    }
+}
+
+#[test]
+fn a_tagged_provider_gets_no_calls_of_untagged_consumers() {
+    let read = providers(&["", "dubbo.tag=gray", "dubbo.tag=blue&rialto-service=a-blue"]);
+    let found: Vec<_> = read.instances.iter().map(|it| (&*it.service, &*it.host)).collect();
+    assert_eq!(found, [("a", "10.0.0.0"), ("a-blue", "10.0.0.2")]);
+    assert!(read.skipped[0].contains("only untagged ones get calls"), "{read:?}");
+}

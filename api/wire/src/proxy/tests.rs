@@ -46,7 +46,31 @@ async fn a_refusal_says_what_to_do_and_has_no_password() {
 
 #[test]
 fn only_an_http_url_with_a_port_is_a_proxy() {
-    for url in ["proxy:3128", "https://proxy:3128", "http://proxy", "http://:1", "http://a:1/b"] {
-        assert_eq!(url.parse::<HttpProxy>().map(drop), Err(InvalidProxy), "{url}");
+    for url in ["proxy:3128", "socks5://proxy:3128", "http://proxy", "http://:1", "http://a:1/b"] {
+        assert_eq!(url.parse::<HttpProxy>().map(drop), Err(InvalidProxy::Url), "{url}");
+    }
+}
+
+#[test]
+fn listed_hosts_bypass_the_proxy() {
+    let url = "https://a:b?c@proxy:1/?noProxy=10.0.0.0/8, .Corp.test,::1&caFile=/ca.pem";
+    let proxy: HttpProxy = url.parse().expect("valid");
+    for target in ["10.1.2.3:443", "corp.test:1", "a.CORP.test.:1", "[::1]:443"] {
+        assert!(!proxy.is_used_for(target), "{target}");
+    }
+    for target in ["192.0.2.1:443", "notcorp.test:1", "corp.test.example:1"] {
+        assert!(proxy.is_used_for(target), "{target}");
+    }
+}
+
+#[test]
+fn a_wrong_parameter_is_an_error() {
+    for (query, expected) in [
+        ("noproxy=a", InvalidProxy::Parameter),
+        ("caFile=/ca.pem", InvalidProxy::Parameter),
+        ("noProxy=a,b:443", InvalidProxy::Bypass(2)),
+        ("noProxy=10.0.0.0/33", InvalidProxy::Bypass(1)),
+    ] {
+        assert_eq!(format!("http://a:1?{query}").parse::<HttpProxy>().map(drop), Err(expected));
     }
 }

@@ -1,7 +1,6 @@
 //! The background tasks that gateways and DNS proxies share: subscriptions, certificate renewal and
 //! rejoining.
 
-use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -12,6 +11,7 @@ use rialto_types::local::LocalTable;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
+use super::advertise::AdvertisedAddress;
 use super::imports::renew_imports;
 use super::{
     AgentLink, Config, ConfigHandler, SubscriptionStatus, TableConfig, watch_snapshot, watch_table,
@@ -35,8 +35,8 @@ pub struct JoinedComponent {
     /// The local table restored at startup.
     pub table: Option<Arc<LocalTable>>,
     /// Where other clusters reach a gateway's tunnel, and where over TCP if that is elsewhere.
-    pub advertise: Option<SocketAddr>,
-    pub advertise_tcp: Option<SocketAddr>,
+    pub advertise: Option<AdvertisedAddress>,
+    pub advertise_tcp: Option<AdvertisedAddress>,
     /// A gateway's configured zone.
     pub zone: Option<ZoneName>,
     /// The status of the two subscriptions.

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use super::advertise::{AdvertisedAddress, AdvertisedNames};
 use crate::limits;
 use crate::{probe, reload};
 use prost::Message;
@@ -43,9 +44,9 @@ pub struct TableConfig {
     /// Where the last good table is persisted.
     pub dir: PathBuf,
     /// A gateway's UDP address as other clusters see it; `None` for DNS proxies.
-    pub advertise: Option<SocketAddr>,
+    pub advertise: Option<AdvertisedAddress>,
     /// Its TCP address, if that is another one.
-    pub advertise_tcp: Option<SocketAddr>,
+    pub advertise_tcp: Option<AdvertisedAddress>,
     /// A gateway's configured zone.
     pub zone: Option<ZoneName>,
     pub link: AgentLink,
@@ -111,7 +112,10 @@ pub async fn watch_table(
     let encode = |table: &EdgeTable| EdgeDocument::from_table(table).encode_to_vec();
     let disk = DiskCache::new(&config.dir, "edge");
     let edge = persist("edge table", disk, to_persist.edge.subscribe(), encode, errors);
-    tokio::join!(subscribe(&config, receiver, connected, current, to_persist), local, edge);
+    let names =
+        AdvertisedNames::resolve([&config.advertise, &config.advertise_tcp], &config.dir).await;
+    let subscription = subscribe(&config, &names, receiver, connected, current, to_persist);
+    tokio::join!(subscription, local, edge, names.follow(errors));
 }
 
 /// Passes the newest tables to the tasks that persist them.
@@ -123,6 +127,7 @@ struct Unpersisted {
 
 async fn subscribe(
     config: &TableConfig,
+    names: &AdvertisedNames,
     receiver: Arc<dyn ConfigHandler>,
     connected: watch::Sender<bool>,
     mut current: CurrentTable,
@@ -130,8 +135,10 @@ async fn subscribe(
 ) {
     let mut backoff = Backoff::default();
     loop {
+        let mut addresses = names.addresses.subscribe();
         let mut session = TableSession {
             config,
+            names,
             to_persist: &to_persist,
             receiver: &receiver,
             connected: &connected,
@@ -142,6 +149,7 @@ async fn subscribe(
         let Err(ended) = tokio::select! {
             ended = session.run(config.channel.clone(), &mut current) => ended,
             () = reload::replaced(), if !reload::phase().is_replaced() => continue,
+            _ = addresses.changed() => continue,
         };
         connected.send_replace(false);
         let wait = backoff.next(rand::random());
@@ -216,6 +224,7 @@ async fn persist<T: Send + Sync + 'static>(
 
 struct TableSession<'a> {
     config: &'a TableConfig,
+    names: &'a AdvertisedNames,
     to_persist: &'a Unpersisted,
     receiver: &'a Arc<dyn ConfigHandler>,
     connected: &'a watch::Sender<bool>,
@@ -231,11 +240,11 @@ impl TableSession<'_> {
         let (epoch, revision) = position(current);
         LocalHello {
             position: Some(TablePosition { epoch, revision }),
-            advertise: address_text(self.config.advertise),
+            advertise: address_text(self.names.get(&self.config.advertise)),
             takes_changes: true,
             is_replaced: reload::phase().is_replaced(),
             format: Format::CURRENT.into(),
-            advertise_tcp: address_text(self.config.advertise_tcp),
+            advertise_tcp: address_text(self.names.get(&self.config.advertise_tcp)),
             zone: self.config.zone.clone().map(String::from).unwrap_or_default(),
         }
     }
@@ -286,6 +295,7 @@ impl TableSession<'_> {
                     }
                     let mut warnings = self.config.identity.findings(identity::now());
                     warnings.extend(self.config.link.control_plane_finding());
+                    warnings.extend(self.names.findings.borrow().clone());
                     reporter.heartbeat(&sender, warnings).await?;
                     continue;
                 }

@@ -26,7 +26,7 @@ use tracing::debug;
 use super::ALPN;
 use crate::identity::tls::{SERVER_NAME, pinned_client_config};
 use crate::identity::{ExpectedPeer, Fingerprint, Identity, peer};
-use crate::proxy::HttpProxy;
+use crate::proxy::{HttpProxy, OutboundStream};
 
 /// Why connecting failed.
 #[derive(Debug, thiserror::Error)]
@@ -121,7 +121,7 @@ struct Dialer {
 
 impl Dialer {
     /// Tries each address once, all within `limits::CONNECT_TIMEOUT`.
-    async fn dial(&self) -> Result<TlsStream<TcpStream>, Error> {
+    async fn dial(&self) -> Result<TlsStream<OutboundStream>, Error> {
         let count = self.addresses.len();
         let first = self.next.load(Ordering::Relaxed);
         let within = limits::CONNECT_TIMEOUT / u32::try_from(count.max(1)).unwrap_or(u32::MAX);
@@ -145,20 +145,20 @@ impl Dialer {
     }
 
     fn timeout_error(&self, address: String, within: Duration) -> Error {
-        match self.proxy {
+        match self.proxy.filter(|proxy| proxy.is_used_for(&address)) {
             Some(proxy) => Error::ProxyTimeout { address, proxy, within },
             None => Error::Timeout { address, within },
         }
     }
 
-    async fn attempt(&self, address: &str) -> Result<TlsStream<TcpStream>, Error> {
+    async fn attempt(&self, address: &str) -> Result<TlsStream<OutboundStream>, Error> {
         let connect = |source| Error::Connect { address: address.to_owned(), source };
-        let stream = match self.proxy {
+        let stream = match self.proxy.filter(|proxy| proxy.is_used_for(address)) {
             Some(proxy) => proxy.connect(address).await,
-            None => connect_tcp(address).await,
+            None => connect_tcp(address).await.map(OutboundStream::Tcp),
         };
         let stream = stream.map_err(connect)?;
-        stream.set_nodelay(true).map_err(connect)?;
+        stream.tcp().set_nodelay(true).map_err(connect)?;
         let name = ServerName::try_from(SERVER_NAME).expect("a DNS name");
         let handshake = self.connector.connect(name, stream).await;
         let stream = handshake.map_err(|source| {

@@ -111,7 +111,10 @@ fn the_generated_configuration_is_valid() {
         };
         let text = render(&reached, &PLACES);
         let node: NodeConfig = serde_saphyr::from_str(&text).expect("settings");
-        assert_eq!(node.gateway.tunnel.advertise, Some(SocketAddr::new(address, 9443)));
+        assert_eq!(
+            node.gateway.tunnel.advertise.as_ref().and_then(|it| it.as_ip()),
+            Some(SocketAddr::new(address, 9443))
+        );
         node.gateway.check().expect("a gateway's settings");
         node.dns.check().expect("a DNS proxy's settings");
         node.agent.check().expect("an agent's settings");

@@ -74,8 +74,9 @@ impl TlsEndpoint {
         server_name: &str,
         segments: SegmentSize,
     ) -> Result<TunnelConnection, DialError> {
-        let socket = match self.proxy {
-            Some(proxy) => proxy.connect(&address.to_string()).await.map(TlsSocket::Proxied),
+        let target = address.to_string();
+        let socket = match self.proxy.filter(|proxy| proxy.is_used_for(&target)) {
+            Some(proxy) => proxy.connect(&target).await.map(TlsSocket::Proxied),
             None if segments == SegmentSize::Small => {
                 connect_with_small_segments(address).await.map(TlsSocket::Direct)
             }

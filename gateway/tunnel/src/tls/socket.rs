@@ -1,7 +1,7 @@
 //! What a TLS tunnel connection runs over: a TCP socket, or a stream of a connection to a relay.
 
 use std::io::{self, IoSlice};
-use std::net::SocketAddr;
+use std::net::{Shutdown, SocketAddr};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
@@ -9,8 +9,9 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use rialto_gateway_io::socket::{TcpStats, limit_backoff, poll_send_slices, reset_on_drop};
 use rialto_transport::send_queue::SendQueueLimit;
+use rialto_wire::proxy::OutboundStream;
 use socket2::SockRef;
-use tokio::io::{AsyncRead as _, ReadBuf};
+use tokio::io::{AsyncRead as _, AsyncWrite as _, ReadBuf};
 use tokio::net::TcpStream;
 
 use crate::limits;
@@ -20,7 +21,7 @@ use crate::{RecvStream, SendStream};
 pub enum TlsSocket {
     Direct(TcpStream),
     /// A connection to an HTTP proxy, after CONNECT.
-    Proxied(TcpStream),
+    Proxied(OutboundStream),
     Relayed(Box<RelayedStream>),
 }
 
@@ -35,7 +36,8 @@ pub struct RelayedStream {
 impl TlsSocket {
     fn tcp(&self) -> Option<&TcpStream> {
         match self {
-            Self::Direct(stream) | Self::Proxied(stream) => Some(stream),
+            Self::Direct(stream) => Some(stream),
+            Self::Proxied(stream) => Some(stream.tcp()),
             Self::Relayed(_) => None,
         }
     }
@@ -72,7 +74,7 @@ impl TlsSocket {
 
     pub fn stats(&self) -> Option<TcpStats> {
         match self {
-            Self::Direct(stream) | Self::Proxied(stream) => TcpStats::from_socket(stream),
+            Self::Direct(_) | Self::Proxied(_) => TcpStats::from_socket(self.tcp()?),
             Self::Relayed(stream) => {
                 let round_trip = stream.send.round_trip();
                 Some(TcpStats { round_trip, round_trip_min: round_trip, ..TcpStats::default() })
@@ -86,14 +88,13 @@ impl TlsSocket {
         context: &mut Context<'_>,
         buffer: &mut [u8],
     ) -> Poll<io::Result<usize>> {
+        let mut read = ReadBuf::new(buffer);
         match self {
-            Self::Direct(stream) | Self::Proxied(stream) => {
-                let mut read = ReadBuf::new(buffer);
-                ready!(Pin::new(stream).poll_read(context, &mut read))?;
-                Poll::Ready(Ok(read.filled().len()))
-            }
-            Self::Relayed(stream) => stream.poll_read(context, buffer),
+            Self::Direct(stream) => ready!(Pin::new(stream).poll_read(context, &mut read))?,
+            Self::Proxied(stream) => ready!(Pin::new(stream).poll_read(context, &mut read))?,
+            Self::Relayed(stream) => return stream.poll_read(context, buffer),
         }
+        Poll::Ready(Ok(read.filled().len()))
     }
 
     fn poll_write(
@@ -102,9 +103,8 @@ impl TlsSocket {
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         match self {
-            Self::Direct(stream) | Self::Proxied(stream) => {
-                poll_send_slices(stream, context, slices)
-            }
+            Self::Direct(stream) => poll_send_slices(stream, context, slices),
+            Self::Proxied(stream) => Pin::new(stream).poll_write_vectored(context, slices),
             Self::Relayed(stream) => stream.poll_write(context, slices),
         }
     }
@@ -112,9 +112,8 @@ impl TlsSocket {
     /// Ends the sending direction.
     pub fn shut_down(&mut self) -> io::Result<()> {
         match self {
-            Self::Direct(stream) | Self::Proxied(stream) => {
-                SockRef::from(&*stream).shutdown(std::net::Shutdown::Write)
-            }
+            Self::Direct(stream) => SockRef::from(&*stream).shutdown(Shutdown::Write),
+            Self::Proxied(stream) => SockRef::from(stream.tcp()).shutdown(Shutdown::Write),
             Self::Relayed(stream) => Ok(stream.send.finish()?),
         }
     }
