@@ -69,7 +69,8 @@ class _Generator:
 
     def output(self) -> str:
         self._output.seek(0)
-        return str(self._output.read())
+        status = self.process.returncode
+        return str(self._output.read()) + (f"\nended by signal {-status}" if status < 0 else "")
 
 
 def run(

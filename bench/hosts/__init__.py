@@ -1,0 +1,1 @@
+"""The benchmark of a fleet with two gateway machines and many hosts."""
