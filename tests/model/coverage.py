@@ -5,7 +5,7 @@ import itertools
 from collections.abc import Iterable, Iterator
 
 from model import judge
-from model.features import APPROVING, OUTSIDE, PROBES, TARGETS, Probe
+from model.features import APPROVING, ORDINARY, OUTSIDE, PROBES, TARGETS, Probe
 from model.judge import Verdict
 from model.world import COMPONENTS, SETTINGS, VERBS, Step, World
 
@@ -16,6 +16,8 @@ GUARDRAIL_FIELDS = (
     *("requireCallers", "requireCertificate", "limits"),
 )
 REQUIREMENTS = ("requireCertificate", "forwardCaller")
+# An endpoint behind a host proxy. It pairs only with calls to the ordinary targets.
+HOSTED = "hosted-endpoint"
 SECURITY = (
     *(*REQUIREMENTS, "authorizer-approves", "authorizer-refuses", "exceptPaths"),
     *("backend-tls-valid", "backend-tls-wrong-name", "address-rule"),
@@ -25,9 +27,13 @@ EDGE_SETTINGS = ("edge-jwt", "edge-authorizer", "listener-set")
 EDGE_POLICIES = [f"{name}-{value}" for name in EDGE_SETTINGS for value in SETTINGS[name][1:]]
 POLICIES = (
     *("none", "ALLOW", "DENY", "audit", "jwt", "everybody", "without-from", "rate-limit"),
-    *(*SECURITY, *EDGE_POLICIES, "direct-access"),
+    *(*SECURITY, *EDGE_POLICIES, "direct-access", HOSTED),
     *(f"guardrail-{it}" for it in GUARDRAIL_FIELDS),
 )
+HOST_FEATURES = {
+    *("from=host", f"policy={HOSTED}"),
+    *(f"change={it}" for it in ("revoke-host", "rejoin", "restart-host")),
+}
 REACHED = (
     *(Verdict.SERVED, Verdict.WRONG_ADDRESS, Verdict.WRONG_NAME),
     *(Verdict.NO_TOKEN, Verdict.EDGE_UNAPPROVED),
@@ -71,6 +77,8 @@ def policies_on(world: World, service: str) -> Iterator[str]:
                 yield "everybody"
     if world.is_changed("backend-tls", service):
         yield f"backend-tls-{world.setting('backend-tls', service)}"
+    if world.is_hosted(service):
+        yield HOSTED
     if world.is_changed("clients", service):
         yield "address-rule"
     for name in EDGE_SETTINGS:
@@ -88,7 +96,8 @@ def policies_on(world: World, service: str) -> Iterator[str]:
 def pairs_of(probe: Probe, policies: Iterable[str], changes: Iterable[str]) -> set[Pair]:
     call = [f"way={probe.way.value}", f"protocol={probe.protocol}"]
     call += [f"caller={probe.caller}", f"origin={probe.origin}"]
-    call += ["port=callerTls"] * probe.has_certificate
+    call += ["port=callerTls"] * probe.has_certificate + ["from=host"] * probe.is_on_host
+    policies = [it for it in policies if probe.target in ORDINARY or it != HOSTED]
     policies = [it for it in policies if probe.caller == OUTSIDE or it not in EDGE_POLICIES]
     dimensions = [[it] for it in call]
     dimensions += [[f"policy={it}" for it in policies], [f"change={it}" for it in changes]]
@@ -126,6 +135,8 @@ class Coverage:
         return [" ".join(it) for it in sorted(valid_pairs() - self.seen)]
 
     def __str__(self) -> str:
+        hosts = {it for it in valid_pairs() if HOST_FEATURES & set(it)}
         return (
-            f"{self.steps} steps cover {len(self.seen)} of {len(valid_pairs())} pairs of features"
+            f"{self.steps} steps cover {len(self.seen)} of {len(valid_pairs())} pairs of features,"
+            f" and {len(self.seen & hosts)} of the {len(hosts)} with hosts"
         )

@@ -5,15 +5,29 @@ import json
 import shutil
 import subprocess
 from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 from functools import partial
 from pathlib import Path
 
 from harness.federation import ADMIN_PORTS, Cluster, Federation, Json, node_config, write
-from harness.processes import PATIENCE_SECONDS, output_of, running, wait_for
+from harness.processes import PATIENCE_SECONDS, Command, output_of, running, wait_for
 from model import documents
 from model.credentials import TRUST_DOMAIN, Credentials
-from model.features import AWAY, GATEWAYS, HOME, RELAYED, TARGETS, Probe, name_of, namespace_of
+from model.features import (
+    AWAY,
+    GATEWAYS,
+    HOME,
+    HOSTS,
+    RELAYED,
+    TARGETS,
+    Probe,
+    fleet_address_of,
+    name_of,
+    namespace_of,
+)
+from model.hosts import Host
+from model.machines import machine_of
 from model.sessions import BINDING, Sessions
 from model.world import SETTINGS, Step, World
 
@@ -36,7 +50,7 @@ def service_path(service: str) -> str:
 
 
 class Deployment:
-    """A control plane and three clusters. Each component of HOME is a process of its own."""
+    """A control plane, three clusters and two hosts. Each component of HOME is its own process."""
 
     def __init__(
         self, stack: ExitStack, directory: Path, binary: str, probes: Sequence[Probe]
@@ -52,6 +66,8 @@ class Deployment:
         home, away = federation.declare(HOME, "auto"), federation.declare(AWAY, "auto")
         relayed = federation.join_by_relay(away, home, self.node_config)
         self.clusters = {HOME: home, AWAY: away, RELAYED: relayed}
+        self.machines = {it: machine_of(it) for it in HOSTS}
+        self.hosts = {it: Host(federation, self.clusters[it]) for it in HOSTS}
         world = World()
         self.write_files(world)
         for cluster in (home, away):
@@ -59,6 +75,10 @@ class Deployment:
         for cluster in (home, away):
             for component in ADMIN_PORTS:
                 federation.wait_until_ready(cluster, component)
+        with ThreadPoolExecutor() as pool:
+            list(pool.map(Host.issue_token, self.hosts.values()))
+        for name in HOSTS:
+            self.start(f"{name}/host")
         objects = [documents.document(key, it, {}) for key, it in world.objects.items()]
         objects.append(documents.document("RoleBinding/platform", BINDING, {}))
         federation.rialto("apply", "-f", federation.file_of(objects))
@@ -93,6 +113,7 @@ class Deployment:
         config["gateway"] |= QUICK_STOP
         files = {"objects": str(home / "objects"), "certificates": str(home / "tls")}
         config["agent"]["edge"] = files
+        config["agent"]["fleet"] = {"address": fleet_address_of(cluster.name)}
         edge = QUICK_STOP | {
             "id": "edge",
             "gateway": GATEWAYS[cluster.name],
@@ -107,7 +128,10 @@ class Deployment:
             self.start(f"{cluster.name}/{command}")
 
     def start(self, name: str) -> None:
-        command = [self.binary, name_of(name), "--config", str(self.directory / f"{name}.yaml")]
+        config = ["--config", str(self.directory / f"{name}.yaml")]
+        command: Command = [self.binary, name_of(name), *config]
+        if name_of(name) == "host":
+            command = self.machines[namespace_of(name)].command(self.binary, "node", *config)
         started = running(command, self.directory / f"{name}.log")
         self.processes[name] = self.stack.enter_context(started)
         # Nothing needs draining when the walk is over.
@@ -121,6 +145,8 @@ class Deployment:
     def write_files(self, world: World) -> None:
         for name, cluster in self.clusters.items():
             replace_text(cluster.registry, json.dumps(documents.registry(world, name)))
+        for name, host in self.hosts.items():
+            replace_text(host.workloads, json.dumps(documents.workloads(world, name)))
         objects = map(json.dumps, documents.backend_tls(world, self.credentials.ca.read_text()))
         replace_text(self.directory / HOME / "backend-tls" / "all.yaml", "\n---\n".join(objects))
         for name in GATEWAYS:
@@ -179,6 +205,10 @@ class Deployment:
             self.back_up()
         elif step.verb == "revoke":
             self.federation.rialto("token", "revoke", API_TOKEN)
+        elif step.verb == "revoke-host":
+            self.hosts[step.subject].revoke()
+        elif step.verb == "rejoin":
+            self.hosts[step.subject].issue_token()
         elif step.verb == "login":
             self.sessions.log_in(after.logins)
         elif step.verb == "logout":
@@ -189,7 +219,7 @@ class Deployment:
             name = "bridge" if step.subject == "control-plane" else f"{HOME}/{step.subject}"
             self.stop(name)
             self.start(name)
-            if name != "bridge":
+            if step.subject in ADMIN_PORTS:
                 live = partial(self.clusters[HOME].page, ADMIN_PORTS[step.subject], "/livez")
                 wait_for(name, live)
 
@@ -217,6 +247,8 @@ class Deployment:
         wait_for("every component to have the change", attempt)
 
     def has_converged(self, world: World) -> bool:
+        if not all(it.has_converged(world) for it in self.hosts.values()):
+            return False
         for target in TARGETS:
             clusters = self.get(service_path(target)).get("status", {}).get("clusters", {})
             if clusters.get(HOME, {}).get("exported", False) != world.is_exported(target):

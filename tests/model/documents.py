@@ -16,6 +16,7 @@ from model.features import (
     GATEWAYS,
     HEADLESS,
     HOME,
+    HOSTS,
     NAMESPACES,
     ORDINARY,
     OUTSIDE,
@@ -23,11 +24,14 @@ from model.features import (
     PROBES,
     REFUSING,
     TARGETS,
+    USERS,
     VACANT,
     Probe,
     Way,
     endpoint_of,
     front_of,
+    host_address_of,
+    hosted_port_of,
     name_of,
     namespace_of,
 )
@@ -88,6 +92,7 @@ def registry(world: World, cluster: str) -> Json:
             addresses = {
                 "serving": [endpoint_of(target)],
                 "none": [],
+                "hosted": [],
                 "refusing": [refusing_address_of(target)],
                 "foreign": [foreign_address_of(target)],
             }[world.setting("endpoints", target)]
@@ -102,7 +107,34 @@ def registry(world: World, cluster: str) -> Json:
     callers = [
         {"address": source_of(it), "namespace": it, "account": "client"} for it in NAMESPACES
     ]
+    if cluster in HOSTS:
+        # No user of the host may get this identity from its address.
+        callers.append(callers[0] | {"address": host_address_of(cluster)})
     return {"allowLoopback": True, "services": services, "callers": callers}
+
+
+def workloads(world: World, cluster: str) -> Json:
+    """The registry defines the services, so the host's `export` must have no effect."""
+    callers = [{"user": str(USERS[it]), "namespace": it, "account": "client"} for it in NAMESPACES]
+    services = [
+        {
+            "namespace": namespace_of(it),
+            "name": name_of(it),
+            "export": True,
+            "ports": hosted_ports(it),
+        }
+        for it in ORDINARY
+        if cluster == HOME and world.is_hosted(it)
+    ]
+    return {"callers": callers, "services": services}
+
+
+def hosted_ports(target: str) -> list[Json]:
+    return [
+        {"name": it, "port": port, "targetPort": hosted_port_of(target, port), "protocol": it}
+        for it, port in PORTS.items()
+        if it != "udp"
+    ]
 
 
 def backend_tls(world: World, ca: str) -> Iterator[Json]:

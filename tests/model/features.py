@@ -45,6 +45,12 @@ NAMESPACES = ("shop", "cart", "bank")
 UNKNOWN, OUTSIDE = "unknown", "outside"
 CALLERS = (*NAMESPACES, UNKNOWN, OUTSIDE)
 
+# The clusters with a host. That of HOME can also serve the ordinary targets.
+HOSTS = (HOME, AWAY)
+# The Unix user of each caller on a host, and the identities that each host's token allows.
+USERS = {"cart": 0, "shop": 1001, "bank": 1002, UNKNOWN: 1003}
+GRANTED = {HOME: ("shop/client", "cart/*", "bank/*"), AWAY: ("shop/*", "cart/client", "bank/other")}
+
 PORTS = {"http": 910, "http2": 911, "grpc": 912, "tcp": 913, "udp": 914}
 # Only an edge's HTTPS listener has these.
 EDGE_TLS = ("https", "http3")
@@ -70,6 +76,19 @@ def hostname_of(target: str) -> str:
     return f"{name_of(target)}.example.com"
 
 
+def fleet_address_of(cluster: str) -> str:
+    return f"198.19.{100 + HOSTS.index(cluster)}.1"
+
+
+def host_address_of(cluster: str) -> str:
+    return f"198.19.{100 + HOSTS.index(cluster)}.2"
+
+
+def hosted_port_of(target: str, port: int) -> int:
+    """Where a target's server listens on the host's loopback."""
+    return 1000 * (TARGETS.index(target) + 1) + port
+
+
 def endpoint_of(target: str) -> str:
     return f"203.0.113.{TARGETS.index(target) + 1}"
 
@@ -85,19 +104,23 @@ class Probe:
     origin: str
     # Whether it calls the gateway's `callerTls` port.
     has_certificate: bool = False
+    # Whether it calls through the host proxy of its origin.
+    is_on_host: bool = False
     path: str = PATHS[0]
     has_jwt: bool = False
 
     def __str__(self) -> str:
         words = [self.target, self.way.value, self.protocol, f"{self.caller}@{self.origin}"]
         credentials = ["certificate"] * self.has_certificate + ["jwt"] * self.has_jwt
-        return " ".join([*words, self.path, *credentials])
+        return " ".join([*words, self.path, *["host"] * self.is_on_host, *credentials])
 
     @staticmethod
     def parse(text: str) -> "Probe":
         target, way, protocol, caller, origin, path, *rest = text.replace("@", " ").split()
-        probe = Probe(target, Way(way), protocol, caller, origin, "certificate" in rest)
-        if probe not in PROBES or set(rest) - {"certificate", "jwt"}:
+        probe = Probe(
+            target, Way(way), protocol, caller, origin, "certificate" in rest, "host" in rest
+        )
+        if probe not in PROBES or set(rest) - {"certificate", "host", "jwt"}:
             raise ValueError("there is no such call")
         return replace(probe, path=path, has_jwt="jwt" in rest)
 
@@ -139,6 +162,10 @@ class Probe:
             self.caller not in NAMESPACES or self.protocol == "udp" or self.way is Way.ENDPOINT_IP
         ):
             return False
+        if self.is_on_host and (self.origin not in HOSTS or self.protocol == "udp"):
+            return False
+        if self.is_on_host and (is_outside or self.has_certificate or self.bypasses_gateways):
+            return False
         is_ordinary = self.target in ORDINARY
         match self.way:
             case Way.NAME | Way.ALIAS | Way.CLUSTER_LOCAL:
@@ -159,7 +186,7 @@ class Probe:
                 return is_ordinary and self.request.has_requests
 
 
-COMBINATIONS = itertools.product(TARGETS, Way, PROTOCOLS, CALLERS, CLUSTERS, (False, True))
+COMBINATIONS = itertools.product(TARGETS, Way, PROTOCOLS, CALLERS, CLUSTERS, *[(False, True)] * 2)
 PROBES = [it for it in itertools.starmap(Probe, COMBINATIONS) if it.is_possible()]
 
 
@@ -175,6 +202,8 @@ class Disagreement:
         if isinstance(self.subject, Probe) and self.subject.caller == OUTSIDE:
             backend = "Service" if self.subject.way is Way.EDGE_SERVICE else "ServiceImport"
             return f"{self.rule}, at an edge's {backend}"
+        if isinstance(self.subject, Probe) and self.subject.is_on_host:
+            return f"{self.rule}, from a host"
         return self.rule
 
     def __str__(self) -> str:

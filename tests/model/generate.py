@@ -15,6 +15,7 @@ from model.features import (
     GATEWAYS,
     HEADLESS,
     HOME,
+    HOSTS,
     NAMESPACES,
     ORDINARY,
     OUTSIDE,
@@ -100,7 +101,7 @@ class Generator:
         weights: Weights = {self.access_policy: 7, self.guardrail: 4, self.traffic_policy: 1.5}
         weights |= {self.emptied: 3, self.workspace: 3, self.way: 3, self.setting: 9}
         weights |= {self.operation: 6, self.repair: 2 + 30 * closed**2}
-        weights |= {self.edge_setting: 7, self.export: 3, self.session: 3}
+        weights |= {self.edge_setting: 7, self.export: 3, self.session: 3, self.host: 6}
         count = CANDIDATES if self.chance(0.5) and self.planned.seen != valid_pairs() else 1
         for _ in range(count):
             step, after = self.draw(weights)
@@ -233,7 +234,7 @@ class Generator:
         value = self.random.choice(SETTINGS[name][1:])
         if name == "backend-tls" or (name == "clients" and self.chance(0.6)):
             return Step(name, self.random.choice(self.targets), value)
-        possible = ORDINARY if value == "foreign" else set(TARGETS) - {EXTERNAL}
+        possible = ORDINARY if value in ("foreign", "hosted") else set(TARGETS) - {EXTERNAL}
         target = self.random.choice([it for it in self.targets if it in possible])
         return Step(name, target if name in ("export", "endpoints", "edge-routes") else HOME, value)
 
@@ -260,6 +261,12 @@ class Generator:
             spec["endpointIps"] = True
         return Step("apply", f"ServiceExport/{target}", spec)
 
+    def host(self) -> Step:
+        if self.chance(0.5):
+            return Step("endpoints", self.random.choice(self.targets), "hosted")
+        cluster = self.random.choice([HOME, *HOSTS])
+        return Step("revoke-host" if self.world.has_host(cluster) else "rejoin", cluster)
+
     def session(self) -> Step:
         if not self.world.is_signed_in:
             return Step("login", "user")
@@ -281,4 +288,5 @@ class Generator:
         steps = [Step("delete", key) for key in world.objects if key not in initial]
         steps += [Step("apply", key, spec) for key, spec in initial.items()]
         steps += [Step(name, subject, SETTINGS[name][0]) for name, subject in world.settings]
+        steps += [Step("rejoin", it) for it in HOSTS] * 3
         return self.random.choice([it for it in steps if world.after(it)] or steps)

@@ -13,6 +13,8 @@ from model.features import (
     AUTHORIZER,
     EDGE_TLS,
     GATEWAYS,
+    GRANTED,
+    HOME,
     OUTSIDE,
     UNKNOWN,
     Probe,
@@ -34,6 +36,8 @@ class Verdict(Enum):
     NO_TOKEN = "without the token that the edge demands"
     EDGE_UNAPPROVED = "that an edge's authorizer does not approve"
     WRONG_NAME = "to an endpoint whose certificate has another name"
+    REVOKED = "from a revoked host"
+    NOT_GRANTED = "under an identity that the host's token does not allow"
     UNEXPORTED = "to a service that is not exported"
     NO_WAY = "by a name or route that is gone"
     NO_ENTRY = "by a listener or edge route that cannot serve"
@@ -53,6 +57,8 @@ class Verdict(Enum):
 def verdict(world: World, probe: Probe) -> Verdict:
     if probe.caller == OUTSIDE and (refused := edge_refusal(world, probe)):
         return refused
+    if probe.is_on_host and (refused := host_refusal(world, probe)):
+        return refused
     if not way_exists(world, probe):
         return Verdict.NO_WAY
     if probe.way is not Way.EDGE_SERVICE and not world.is_exported(probe.target):
@@ -63,7 +69,7 @@ def verdict(world: World, probe: Probe) -> Verdict:
     if needs_approval and any("requests" in it for it in limits(world, AUTHORIZER)):
         # The calls to the authorizer may have used up its own rate limit.
         return Verdict.UNSPECIFIED
-    if world.is_changed("endpoints", probe.target):
+    if not has_endpoint(world, probe):
         return Verdict.NO_ENDPOINT
     if is_encrypted(world, probe) and world.setting("backend-tls", probe.target) == "wrong-name":
         return Verdict.WRONG_NAME
@@ -71,6 +77,25 @@ def verdict(world: World, probe: Probe) -> Verdict:
         # A running edge may keep the previous certificate.
         return Verdict.UNSPECIFIED
     return Verdict.SERVED
+
+
+def host_refusal(world: World, probe: Probe) -> Verdict | None:
+    """docs/reference/fleets.md."""
+    if not world.has_host(probe.origin):
+        return Verdict.REVOKED
+    is_granted = any(fnmatchcase(f"{probe.caller}/client", it) for it in GRANTED[probe.origin])
+    if probe.identity and not is_granted:
+        return Verdict.NOT_GRANTED
+    if probe.way in (Way.ALIAS, Way.CLUSTER_LOCAL) and not world.has_agent_in(probe.origin):
+        # The host keeps the names that it had.
+        return Verdict.UNSPECIFIED
+    return None
+
+
+def has_endpoint(world: World, probe: Probe) -> bool:
+    if world.is_hosted(probe.target):
+        return world.has_host(HOME) and probe.protocol != "udp"
+    return not world.is_changed("endpoints", probe.target)
 
 
 def edge_refusal(world: World, probe: Probe) -> Verdict | None:
@@ -197,6 +222,7 @@ def denial_by(world: World, service: str, probe: Probe) -> Verdict | None:
     if needs_http and not probe.request.has_requests:
         return Verdict.NOT_HTTP
     is_proven = probe.has_certificate or probe.caller == OUTSIDE
+    is_proven |= probe.is_on_host and probe.caller != UNKNOWN
     needs_proof = any(it.get("requireCertificate") for it in (*above, *enforced))
     return Verdict.NO_CERTIFICATE if needs_proof and not is_proven else None
 

@@ -59,7 +59,7 @@ def explanations(
     deployment: Deployment, world: World, probes: Sequence[Probe]
 ) -> Iterator[Disagreement]:
     # `explain` traces a call without a certificate.
-    for probe in (replace(it, has_certificate=False) for it in probes):
+    for probe in (replace(it, has_certificate=False, is_on_host=False) for it in probes):
         verdict = judge.verdict(world, probe)
         if verdict.is_refusal or verdict in (Verdict.SERVED, Verdict.NO_ENTRY, *CONDITIONAL):
             yield from explain(deployment, world, probe, verdict)

@@ -13,8 +13,10 @@ from h2.exceptions import H2Error
 from clients.probes import TOKEN, Recorder
 from harness.processes import Address, output_of
 from model import documents
-from model.features import APPROVING, ORDINARY, PORTS, TARGETS, endpoint_of
+from model.features import APPROVING, HOME, ORDINARY, PORTS, TARGETS, endpoint_of, hosted_port_of
+from model.machines import on_host
 
+LOOPBACK = "127.0.0.1"
 TLS_HANDSHAKE = b"\x16"
 # In HTTP/1.1, or in the `repr` of HTTP/2 headers.
 CALLER_HEADER = re.compile(rb"(?i)x-forwarded-client-cert(?:: |', b')([^'\r]*)")
@@ -23,6 +25,7 @@ CALLER_HEADER = re.compile(rb"(?i)x-forwarded-client-cert(?:: |', b')([^'\r]*)")
 class Arrival(NamedTuple):
     is_encrypted: bool
     caller_headers: list[str]
+    is_hosted: bool
 
 
 class Endpoint(Recorder):
@@ -31,15 +34,16 @@ class Endpoint(Recorder):
     # By application protocol; each walk has its own CA.
     contexts: dict[str, ssl.SSLContext]
 
-    def __init__(self, address: Address) -> None:
-        self.is_http2 = address.port in (PORTS["http2"], PORTS["grpc"])
+    def __init__(self, address: Address, service_port: int) -> None:
+        self.is_hosted = address.host == LOOPBACK
+        self.is_http2 = service_port in (PORTS["http2"], PORTS["grpc"])
         self.arrivals: dict[bytes, Arrival] = {}
         self.connection = threading.local()
         super().__init__(address)
 
     def record(self, data: bytes) -> None:
         callers = [it.decode() for it in CALLER_HEADER.findall(data)]
-        arrival = Arrival(hasattr(self.connection, "is_encrypted"), callers)
+        arrival = Arrival(hasattr(self.connection, "is_encrypted"), callers, self.is_hosted)
         self.arrivals.update(dict.fromkeys(TOKEN.findall(data), arrival))
 
     def serve(self, connection: socket.socket) -> None:
@@ -70,4 +74,11 @@ def servers() -> dict[Address, Endpoint]:
         output_of(["ip", "address", "replace", f"{host}/32", "dev", "lo"])
     Authorizer(Address(documents.AUTHORIZER_HOST, PORTS["http"]))
     addresses = [Address(host, port) for host in hosts for port in PORTS.values()]
-    return {it: Endpoint(it) for it in addresses}
+    endpoints = {it: Endpoint(it, it.port) for it in addresses}
+    hosted = {hosted_address_of(it, port): port for it in ORDINARY for port in PORTS.values()}
+    with on_host(HOME):
+        return endpoints | {it: Endpoint(it, port) for it, port in hosted.items()}
+
+
+def hosted_address_of(target: str, port: int) -> Address:
+    return Address(LOOPBACK, hosted_port_of(target, port))

@@ -55,6 +55,7 @@ def test_the_gate_takes_every_way_and_the_main_changes() -> None:
     wanted = {f"way={it.value}" for it in Way} | {f"protocol={it}" for it in PROTOCOLS}
     wanted |= {f"change={it}" for it in ("create", "empty", "delete", "unexport", "move", "revert")}
     wanted |= {f"policy={it}" for it in SECURITY} | {"port=callerTls"}
+    wanted |= {"from=host", "policy=hosted-endpoint", "change=revoke-host"}
     assert not wanted - {it for pair in coverage.seen for it in pair}, "add them to gate.txt"
 
 
@@ -86,6 +87,21 @@ def test_the_judge_follows_the_manual_on_edges(entry: dict[str, object], allows:
     probe = Probe.parse("shop/web edge-import http1 outside@home /")
     assert judge.caller_matches(World(), entry, probe, denies=False) == allows
     assert judge.caller_matches(World(), entry, probe, denies=True)
+
+
+@pytest.mark.parametrize(
+    ("steps", "is_member"),
+    [
+        ("revoke-host away", True),
+        ("revoke-host home", False),
+        ("revoke-host home, rejoin home", True),
+        ("revoke-host home, rejoin home, restore same-token", False),
+    ],
+)
+def test_only_a_listed_host_calls_and_serves(steps: str, is_member: bool) -> None:
+    world = simulate(Transcript.parse("endpoints shop/web hosted\n" + steps.replace(", ", "\n")))
+    for call in ("bank/ledger name tcp cart@home / host", "shop/web name tcp cart@away /"):
+        assert (judge.verdict(world, Probe.parse(call)) is judge.Verdict.SERVED) == is_member
 
 
 def test_shrinking_keeps_only_what_a_failure_needs() -> None:

@@ -1,12 +1,13 @@
 """Makes the calls of a walk, and compares what arrives with the verdicts."""
 
+import os
 import socket
 import ssl
 import struct
 import time
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from dataclasses import replace
 
 from aioquic.h3.connection import H3Connection
@@ -22,6 +23,7 @@ from model.features import (
     OUTSIDE,
     PORTS,
     UNKNOWN,
+    USERS,
     Disagreement,
     Probe,
     Way,
@@ -32,7 +34,8 @@ from model.features import (
 )
 from model.judge import Verdict
 from model.limits import Limits
-from model.servers import Arrival, servers
+from model.machines import on_host
+from model.servers import Arrival, hosted_address_of, servers
 from model.world import Step, World
 
 # A call that takes longer is made again.
@@ -41,12 +44,30 @@ RESPONSE_SECONDS = 3
 ARRIVAL_SECONDS = 0.5
 FORGED_CALLER = ("x-forwarded-client-cert", "URI=forged")
 # Besides denials, these end an open call.
-REVOKING = (Verdict.UNEXPORTED, Verdict.NO_ENTRY, Verdict.WRONG_ADDRESS, Verdict.NO_TOKEN)
+REVOKING = (
+    Verdict.UNEXPORTED,
+    Verdict.NO_ENTRY,
+    Verdict.WRONG_ADDRESS,
+    Verdict.NO_TOKEN,
+    Verdict.REVOKED,
+)
 
 
 def arrival_of(probe: Probe, token: bytes) -> Arrival | None:
-    address = Address(endpoint_of(probe.target), PORTS[probe.request.port])
-    return servers()[address].arrivals.get(token)
+    port = PORTS[probe.request.port]
+    for address in (
+        Address(endpoint_of(probe.target), port),
+        hosted_address_of(probe.target, port),
+    ):
+        if address in servers() and (arrival := servers()[address].arrivals.get(token)):
+            return arrival
+    return None
+
+
+def has_reached_endpoint(world: World, probe: Probe, token: bytes) -> bool:
+    """Whether it has arrived at the target's present endpoint, and not at a former one."""
+    arrival = arrival_of(probe, token)
+    return arrival is not None and arrival.is_hosted == world.is_hosted(probe.target)
 
 
 def has_arrived(probe: Probe, token: bytes) -> bool:
@@ -118,6 +139,8 @@ class ProbeCall(Call):
         # Only its certificate must identify a caller that has one.
         source = UNKNOWN if self.probe.has_certificate else self.probe.caller
         self.socket.bind((documents.source_of(source), 0))
+        if self.probe.is_on_host:
+            os.fchown(self.socket.fileno(), USERS[self.probe.caller], -1)
         try:
             if self.probe.has_certificate:
                 self.connect_with_certificate(address)
@@ -231,7 +254,8 @@ class Traffic:
 
     def begin(self, probe: Probe, *, complete: bool) -> ProbeCall:
         kind = Http3Call if probe.protocol == "http3" else ProbeCall
-        return kind(self.deployment, probe, complete=complete)
+        with on_host(probe.origin) if probe.is_on_host else nullcontext():
+            return kind(self.deployment, probe, complete=complete)
 
     def call(
         self, world: World, probes: Iterable[Probe], settled: set[Probe]
@@ -258,7 +282,7 @@ class Traffic:
             if verdict is Verdict.SERVED:
                 if arrival := arrival_of(probe, call.token):
                     found += check_arrival(world, probe, arrival)
-                if not self.has_passed(probe, "new", call.token) and self.limits.has_room(
+                if not self.has_passed(world, probe, "new", call.token) and self.limits.has_room(
                     world, probe
                 ):
                     found.append(Disagreement("an allowed call fails", probe, call.response))
@@ -269,9 +293,9 @@ class Traffic:
                     found.append(Disagreement(f"a call {verdict.value} arrives", probe))
         return found
 
-    def has_passed(self, probe: Probe, kind: str, latest: bytes) -> bool:
+    def has_passed(self, world: World, probe: Probe, kind: str, latest: bytes) -> bool:
         self.sent[probe, kind].append(latest)
-        return any(has_arrived(probe, it) for it in self.sent[probe, kind])
+        return any(has_reached_endpoint(world, probe, it) for it in self.sent[probe, kind])
 
     def violations(self) -> Iterator[Disagreement]:
         yield from self.excesses
@@ -294,7 +318,9 @@ class Traffic:
                 call.wait_for_response()
         await_arrival({probe: call.token for probe, call in calls.items()})
         self.open |= calls
-        self.release(probe for probe, it in calls.items() if not has_arrived(probe, it.token))
+        self.release(
+            probe for probe, it in calls.items() if not has_reached_endpoint(world, probe, it.token)
+        )
 
     def change(self, before: World, step: Step, after: World) -> None:
         self.sent.clear()
@@ -318,6 +344,16 @@ class Traffic:
             for it in self.open
             if judge.has_listener_set(before, it) != judge.has_listener_set(after, it)
         )
+        # Nor whether a call outlives the move of its endpoint.
+        self.release(
+            it for it in self.open if before.is_hosted(it.target) != after.is_hosted(it.target)
+        )
+        if (step.verb, step.subject) == ("restart", "host"):
+            self.release(
+                it
+                for it in self.open
+                if (it.is_on_host and it.origin == HOME) or after.is_hosted(it.target)
+            )
         if step.verb in ("restart", "restore"):
             self.delivered.clear()
         if step.verb == "restart" and step.subject in ("gateway", "edge"):
@@ -336,10 +372,14 @@ class Traffic:
             if probe in self.ending:
                 if arrived:
                     yield Disagreement("a call outlives its route's first authorizer", probe)
-            elif verdict is Verdict.SERVED and not self.has_passed(probe, "open", tokens[probe]):
+            elif verdict is Verdict.SERVED and not self.has_passed(
+                world, probe, "open", tokens[probe]
+            ):
                 yield Disagreement("an allowed open call ends", probe)
             elif arrived and (verdict.is_denial or verdict in REVOKING):
                 yield Disagreement(f"a call {verdict.value} stays open", probe)
+            elif arrived and world.is_hosted(probe.target) and not world.has_host(HOME):
+                yield Disagreement("a call to a revoked host stays open", probe)
 
     def release(self, probes: Iterable[Probe]) -> None:
         for probe in list(probes):

@@ -14,6 +14,7 @@ from model.deployment import API_TOKEN, Deployment
 from model.features import Disagreement, Probe
 from model.health import Health
 from model.judge import Verdict
+from model.machines import can_call
 from model.servers import servers
 from model.traffic import Traffic
 from model.transcript import Transcript
@@ -48,7 +49,8 @@ def walk(
     """Yields each disagreement once, and goes on for as long as the caller asks for more."""
     servers()
     with ExitStack() as stack:
-        deployment = Deployment(stack, directory, options.binary, transcript.probes)
+        probes = [it for it in transcript.probes if can_call(it)]
+        deployment = Deployment(stack, directory, options.binary, probes)
         walker = Walker(deployment, options, coverage)
         stack.callback(walker.traffic.release, walker.traffic.open)
         log = stack.enter_context((directory / "steps.log").open("w", buffering=1))

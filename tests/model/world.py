@@ -8,6 +8,7 @@ from harness.federation import Json, reference
 from model.features import (
     EXTERNAL,
     HOME,
+    HOSTS,
     ORDINARY,
     PORTS,
     TARGETS,
@@ -25,8 +26,8 @@ TENANTS = {"shop": "retail", "cart": "retail", "bank": "finance"}
 # What the files of the agents and edges can say. A walk starts with the first value.
 SETTINGS = {
     "export": ("on", "off"),
-    # `foreign` is the address of the other ordinary service.
-    "endpoints": ("serving", "none", "refusing", "foreign"),
+    # `foreign` is the address of the other ordinary service. `hosted` is behind a host proxy.
+    "endpoints": ("serving", "none", "refusing", "foreign", "hosted"),
     "edge-routes": ("attached", "deleted"),
     # A newer route without hostnames, which matches none of the calls.
     "other-route": ("none", "HTTPRoute", "GRPCRoute"),
@@ -43,10 +44,10 @@ SETTINGS = {
     "listener-set": ("off", "on"),
     "allowed-listeners": ("All", "Same", "None"),
 }
-COMPONENTS = ("control-plane", "agent", "gateway", "dns", "edge")
+COMPONENTS = ("control-plane", "agent", "gateway", "dns", "edge", "host")
 VERBS = (
     *("apply", "delete", "revert", "backup", "restore", "revoke", "restart", "lose"),
-    *("login", "logout", *SETTINGS),
+    *("login", "logout", "revoke-host", "rejoin", *SETTINGS),
 )
 
 
@@ -105,6 +106,8 @@ class Step:
         verb, subject, value = [*text.split(maxsplit=2), ""][:3]
         if verb == "apply":
             return Step(verb, subject, json.loads(value))
+        if verb in ("revoke-host", "rejoin") and subject not in HOSTS:
+            raise ValueError("that cluster has no host")
         if verb not in VERBS or value not in SETTINGS.get(verb, [""]):
             raise ValueError("there is no such step")
         return Step(verb, subject, value or None)
@@ -122,6 +125,9 @@ class World:
     logins: int = 0
     sessions: frozenset[int] = frozenset()
     is_signed_in: bool = False
+    # How often each cluster's host has joined, and which of these the control plane lists.
+    joins: dict[str, int] = field(default_factory=lambda: dict.fromkeys(HOSTS, 1))
+    hosts: frozenset[tuple[str, int]] = frozenset((it, 1) for it in HOSTS)
     # Without one, the backup is of the initial state.
     backup: "World | None" = None
 
@@ -130,6 +136,15 @@ class World:
 
     def is_changed(self, name: str, subject: str) -> bool:
         return self.setting(name, subject) != SETTINGS[name][0]
+
+    def has_agent_in(self, cluster: str) -> bool:
+        return self.has_agent or cluster != HOME
+
+    def has_host(self, cluster: str) -> bool:
+        return (cluster, self.joins[cluster]) in self.hosts
+
+    def is_hosted(self, service: str) -> bool:
+        return self.setting("endpoints", service) == "hosted"
 
     def is_exported(self, service: str) -> bool:
         if service == EXTERNAL:
@@ -180,6 +195,7 @@ class World:
                 sessions = frozenset() if step.subject == "new-token" else saved.sessions
                 is_signed_in = self.is_signed_in and self.logins in sessions
                 restored = replace(restored, sessions=sessions, is_signed_in=is_signed_in)
+                restored = replace(restored, hosts=saved.hosts)
                 return replace(restored, backup=restored)
             case "login" if not self.is_signed_in:
                 sessions = self.sessions | {self.logins + 1}
@@ -188,6 +204,8 @@ class World:
                 return replace(self, sessions=self.sessions - {self.logins}, is_signed_in=False)
             case "revoke" if self.has_api_token:
                 return replace(self, has_api_token=False)
+            case "revoke-host" | "rejoin" if self.has_agent_in(step.subject):
+                return self.with_host(step.subject, is_member=step.verb == "rejoin")
             case "restart":
                 return replace(self, has_agent=self.has_agent or step.subject == "agent")
             case "lose" if self.has_agent:
@@ -196,7 +214,15 @@ class World:
                 return replace(self, settings=self.settings | {(name, step.subject): step.value})
         return None
 
+    def with_host(self, cluster: str, *, is_member: bool) -> "World | None":
+        if is_member == self.has_host(cluster):
+            return None
+        joins = self.joins | {cluster: self.joins[cluster] + is_member}
+        return replace(self, joins=joins, hosts=self.hosts ^ {(cluster, joins[cluster])})
+
     def can_set(self, step: Step) -> bool:
+        if step.value == "hosted" and step.subject not in ORDINARY:
+            return False
         # Routes that come back would be newer than the other route.
         if step.value == "attached" and self.is_changed("other-route", HOME):
             return False
