@@ -154,7 +154,7 @@ def fleet(started):
 
 def test_every_machine_is_listed_and_check_passes(fleet):
     wait_for("five machines", lambda: list(fleet.states().values()) == ["Connected"] * 5)
-    wait_for("the check", lambda: "3 connected" in fleet.rialto("check"))
+    wait_for("the check", lambda: "2 gateway machines, 3 hosts: in order" in fleet.rialto("check"))
     with pytest.raises(RuntimeError, match="onnect"):
         fleet.web.get(f"{fleet.db.address}:8080")
 
@@ -283,14 +283,18 @@ def test_a_kept_http_connection_through_a_lost_machine_is_reset(fleet):
 def test_the_standby_keeps_a_self_registration(fleet):
     active, standby = fleet.active_and_standby()
     fleet.db.serve(8081, fleet.db.address)
+    wait_for("the server", lambda: active.get(f"{fleet.db.address}:8081"))
     register = ["register", "tests/self", "--once", "--export", "--port", "8081"]
     register += ["--address", fleet.db.address, "--token-file", active.home / "registration.token"]
     output_of(active.command(fleet.federation.binary, *register))
-    standby.wait_until_served("self", 8081, fleet.db)
+    for caller in (standby, fleet.east):
+        caller.wait_until_served("self", 8081, fleet.db)
     active.power_off()
-    with no_call_fails((fleet.east, f"{host_of('self')}:8081")):
-        fleet.wait_for_finding("its agent is unreachable")
-    active.start()
+    try:
+        with no_call_fails((fleet.east, f"{host_of('self')}:8081")):
+            fleet.wait_for_finding("its agent is unreachable")
+    finally:
+        active.start()
 
 
 @pytest.mark.slow

@@ -34,10 +34,12 @@ pub(super) fn collect(roster: &Roster, own: &MachineReport) -> Vec<Finding> {
     let peers = roster.peers.values().filter(|it| it.is_connected()).count();
     let hosts =
         roster.hosts.values().filter(|it| it.is_connected() && !it.report.is_stopping).count();
-    let count =
-        |about, count| Finding::new(about, FindingLevel::Good, format!("{count} connected"));
-    let counts =
-        [(peers > 0).then(|| count(MACHINES, peers + 1)), (hosts > 0).then(|| count(HOSTS, hosts))];
+    let connected = |about: String| Finding::new(&about, FindingLevel::Good, "connected");
+    let plural = if hosts == 1 { "" } else { "s" };
+    let counts = [
+        (peers > 0).then(|| connected(format!("{} {MACHINES}", peers + 1))),
+        (hosts > 0).then(|| connected(format!("{hosts} host{plural}"))),
+    ];
     counts.into_iter().flatten().chain(grouped).collect()
 }
 

@@ -168,7 +168,7 @@ impl FleetService {
             revision: table.revision,
             gateway_machines: table.gateway_machines.values().flatten().copied().collect(),
             grant: table.hosts.get(name).ok_or_else(|| not_member(name))?.clone(),
-            zone: None,
+            zone: self.shared.borrow().as_ref().and_then(|it| it.gateways.first()?.zone.clone()),
             names: self.names.borrow().revision,
             trust: self.trust.borrow().clone(),
         })

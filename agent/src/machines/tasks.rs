@@ -19,6 +19,7 @@ use rialto_wire::grpc::control_client::ControlClient;
 use rialto_wire::grpc::fleet_client::FleetClient;
 use rialto_wire::grpc::{Json, status_to_problem};
 use rialto_wire::identity::{self, ClientAuth, ExpectedPeer};
+use rialto_wire::listener::with_large_backlog;
 use rialto_wire::transport;
 use tokio::net::{TcpListener, lookup_host};
 use tokio::sync::watch;
@@ -139,7 +140,7 @@ impl MachineTasks {
             let ip = self.own_address().await;
             let [agent, gateway] = [self.config.agent_port, self.config.gateway_port]
                 .map(|port| SocketAddr::new(ip, port));
-            let bound = TcpListener::bind(agent).await;
+            let bound = TcpListener::bind(agent).await.and_then(with_large_backlog);
             let failure = bound.as_ref().err().map(|error| {
                 Finding::new(
                     "fleet port",

@@ -13,6 +13,12 @@ pub fn stop_accepting(listener: &TcpListener) {
     }
 }
 
+/// For a port at which many machines connect at once. The default backlog is 128.
+pub fn with_large_backlog(listener: TcpListener) -> io::Result<TcpListener> {
+    socket2::SockRef::from(&listener).listen(crate::limits::LISTEN_BACKLOG as i32)?;
+    Ok(listener)
+}
+
 /// Attaches a BPF filter that drops SYN segments. The filter sees each segment from its TCP header
 /// on.
 #[cfg(target_os = "linux")]

@@ -37,6 +37,7 @@ async fn start(config: Config, stop: CancellationToken) -> anyhow::Result<()> {
     let listen =
         async |at| sockets::listen(at).await.with_context(|| format!("cannot listen on `{at}`"));
     let (admin, listener) = (Arc::new(HostAdmin::default()), listen(config.listen).await?);
+    let listener = rialto_wire::listener::with_large_backlog(listener)?;
     let port = listener.local_addr()?.port();
     admin.report.send_modify(|report| report.port = port);
     tokio::task::spawn_local(rialto_wire::admin::serve(listen(config.admin).await?, admin.clone()));

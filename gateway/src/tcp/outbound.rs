@@ -185,8 +185,7 @@ impl PeerProtocol for OutboundTcp<'_> {
             return Ok(Some(Err(TcpRelayError::Endpoint(error))));
         }
         let counter = attempt.flow.traffic_counter(&self.shared.telemetry.traffic);
-        let traffic = Some(&*counter);
-        let traffic = traffic.map(|it| it as _);
+        let traffic = Some(&*counter as _);
         let meter = RelayMeter { bytes: self.bytes, traffic, idle_max: None, throttle: None };
         meter.count(Direction::Read, early_bytes);
         if let Err(error) = early_data::consume(&mut self.stream, early_bytes).await {
