@@ -336,6 +336,7 @@ impl Aggregator {
                 id: id.clone(),
                 address,
                 tcp: stated.tcp,
+                tcp_host: stated.tcp_host.clone(),
                 zone: self.zone_of(id),
             })
         };

@@ -475,11 +475,17 @@ fn parse_advertised(hello: &LocalHello) -> Result<Advertised, Undialable> {
     };
     let zone = hello.zone.parse().ok();
     if hello.advertise.parse() == Ok(GatewayAddress::OUTBOUND_ONLY) {
-        return Ok(Advertised { address: Some(GatewayAddress::OUTBOUND_ONLY), tcp: None, zone });
+        return Ok(Advertised {
+            address: Some(GatewayAddress::OUTBOUND_ONLY),
+            tcp: None,
+            tcp_host: None,
+            zone,
+        });
     }
     Ok(Advertised {
         address: address(&hello.advertise, "tunnel.advertise")?,
         tcp: address(&hello.advertise_tcp, "tunnel.advertiseTcp")?,
+        tcp_host: hello.tcp_host.parse().ok(),
         zone,
     })
 }

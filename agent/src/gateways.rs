@@ -9,7 +9,7 @@ use std::time::Instant;
 
 use crate::discovery::publish::GatewayPresence;
 use crate::limits;
-use rialto_types::id::{InstanceId, ZoneName};
+use rialto_types::id::{Hostname, InstanceId, ZoneName};
 use rialto_types::resource::cluster::GatewayAddress;
 use serde::{Deserialize, Serialize};
 
@@ -21,6 +21,8 @@ pub struct Advertised {
     pub address: Option<SocketAddr>,
     /// `None` if the address and port number are the same over TCP.
     pub tcp: Option<SocketAddr>,
+    /// The name that the TCP address was resolved from.
+    pub tcp_host: Option<Hostname>,
     /// Unset once it disconnects, because the other gateways must then serve its zone.
     pub zone: Option<ZoneName>,
 }
@@ -30,21 +32,32 @@ pub struct Advertised {
 #[serde(untagged)]
 enum StoredAddress {
     Address(Option<SocketAddr>),
-    Both { address: Option<SocketAddr>, tcp: Option<SocketAddr> },
+    Both {
+        address: Option<SocketAddr>,
+        tcp: Option<SocketAddr>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        host: Option<Hostname>,
+    },
 }
 
 impl From<StoredAddress> for Advertised {
     fn from(stored: StoredAddress) -> Self {
         match stored {
-            StoredAddress::Address(address) => Self { address, tcp: None, zone: None },
-            StoredAddress::Both { address, tcp } => Self { address, tcp, zone: None },
+            StoredAddress::Address(address) => Self { address, ..Self::default() },
+            StoredAddress::Both { address, tcp, host } => {
+                Self { address, tcp, tcp_host: host, zone: None }
+            }
         }
     }
 }
 
 impl From<Advertised> for StoredAddress {
-    fn from(Advertised { address, tcp, .. }: Advertised) -> Self {
-        if tcp.is_some() { Self::Both { address, tcp } } else { Self::Address(address) }
+    fn from(Advertised { address, tcp, tcp_host: host, .. }: Advertised) -> Self {
+        if tcp.is_some() || host.is_some() {
+            Self::Both { address, tcp, host }
+        } else {
+            Self::Address(address)
+        }
     }
 }
 

@@ -37,7 +37,9 @@ pytestmark = [
 
 def request(url: str, method: str, path: str, body: object = None) -> Any:
     data = None if body is None else json.dumps(body).encode()
-    sent = urllib.request.Request(f"{url}/v1/{path}", data, {"X-Consul-Token": TOKEN}, method=method)
+    sent = urllib.request.Request(
+        f"{url}/v1/{path}", data, {"X-Consul-Token": TOKEN}, method=method
+    )
     opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
     with opener.open(sent, timeout=20) as response:
         return json.loads(response.read() or "null")

@@ -83,8 +83,12 @@ fn run(
             let parse = |text: &&str| {
                 let (id, address) = text.split_once('=').expect("ID=ADDRESS");
                 let mut addresses = address.split(',').map(|it| it.parse().expect("an address"));
-                let stated =
-                    Advertised { address: addresses.next(), tcp: addresses.next(), zone: None };
+                let stated = Advertised {
+                    address: addresses.next(),
+                    tcp: addresses.next(),
+                    tcp_host: None,
+                    zone: None,
+                };
                 (id.parse().expect("an id"), stated)
             };
             fold.handle_gateways(gateways.iter().map(parse).collect::<BTreeMap<_, _>>());

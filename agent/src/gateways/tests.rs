@@ -5,7 +5,12 @@ fn id(number: usize) -> InstanceId {
 }
 
 fn address(port: u16) -> Advertised {
-    Advertised { address: Some(SocketAddr::from(([192, 0, 2, 1], port))), tcp: None, zone: None }
+    Advertised {
+        address: Some(SocketAddr::from(([192, 0, 2, 1], port))),
+        tcp: None,
+        tcp_host: None,
+        zone: None,
+    }
 }
 
 #[test]

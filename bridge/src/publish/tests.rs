@@ -137,7 +137,7 @@ fn an_older_subscriber_gets_its_format_and_other_entries_are_encoded_once() {
     let id = "g1".parse().expect("valid");
     let address = ([192, 0, 2, 1], 9443).into();
     let tcp = Some(([192, 0, 2, 1], 443).into());
-    let gateways = vec![GatewayAddress { id, address, tcp, zone: None }];
+    let gateways = vec![GatewayAddress { id, address, tcp, tcp_host: None, zone: None }];
     let east = snapshot::SnapshotEntry::Cluster(ClusterEntry { gateways, ..east });
     let published = published(1, vec![east, cluster("west", "a")]);
     let sent = |reader| {
@@ -161,7 +161,7 @@ fn an_older_subscriber_is_not_sent_changes_that_only_affect_newer_formats() {
         let id = "g1".parse().expect("valid");
         let address = ([192, 0, 2, 1], 9443).into();
         let tcp = Some(([192, 0, 2, 1], port).into());
-        let gateways = vec![GatewayAddress { id, address, tcp, zone: None }];
+        let gateways = vec![GatewayAddress { id, address, tcp, tcp_host: None, zone: None }];
         vec![snapshot::SnapshotEntry::Cluster(ClusterEntry { gateways, ..east })]
     };
     let sent = |reader| {

@@ -87,7 +87,7 @@ pub fn cluster(
         trust_domain: trust_domain(name),
         anchor_fingerprint: None,
         agent: liveness.agent_contact(name),
-        gateways: view.gateways.iter().map(|it| it.without_zone()).collect(),
+        gateways: view.gateways.iter().map(|it| it.for_rest_api()).collect(),
         gateway_zones: view
             .gateways
             .iter()

@@ -782,6 +782,7 @@ impl World {
                     id,
                     address: gateway.address,
                     tcp: None,
+                    tcp_host: None,
                     zone: None,
                 }],
                 drained: false,

@@ -159,7 +159,7 @@ impl TunnelEndpoint {
         address: SocketAddr,
         server_name: &str,
     ) -> Result<TunnelConnection, DialError> {
-        self.dial_sized(transport, address, server_name, tls::SegmentSize::Full).await
+        self.dial_sized(transport, address, None, server_name, tls::SegmentSize::Full).await
     }
 
     /// QUIC ignores `segments`, because it finds its packet size itself.
@@ -167,6 +167,7 @@ impl TunnelEndpoint {
         &self,
         transport: TransportKind,
         address: SocketAddr,
+        host: Option<&str>,
         server_name: &str,
         segments: tls::SegmentSize,
     ) -> Result<TunnelConnection, DialError> {
@@ -176,7 +177,11 @@ impl TunnelEndpoint {
                 self.quic.as_ref().ok_or_else(absent)?.dial(address, server_name).await
             }
             TransportKind::Tcp => {
-                self.tls.as_ref().ok_or_else(absent)?.dial(address, server_name, segments).await
+                self.tls
+                    .as_ref()
+                    .ok_or_else(absent)?
+                    .dial(address, host, server_name, segments)
+                    .await
             }
         }
     }

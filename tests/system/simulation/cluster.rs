@@ -115,8 +115,12 @@ impl Cluster {
     pub(super) fn start_agent(&mut self, time: Time) {
         let epoch = time.wall(self.agent_clock).unix_ms;
         let mut fold = Aggregator::new(self.name.clone(), epoch);
-        let stated =
-            Advertised { address: Some(([192, 0, 2, 1], 9443).into()), tcp: None, zone: None };
+        let stated = Advertised {
+            address: Some(([192, 0, 2, 1], 9443).into()),
+            tcp: None,
+            tcp_host: None,
+            zone: None,
+        };
         fold.handle_gateways(BTreeMap::from([(self.gateway_key().id, stated)]));
         let uplink = Uplink::new(epoch);
         let joined_by = self.joined_by.clone();

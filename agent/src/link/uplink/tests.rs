@@ -110,8 +110,13 @@ fn a_report_that_is_never_acknowledged_ends_the_session() {
 fn report_with_tcp(revision: u64) -> VersionedReport {
     let id = "g1".parse().expect("an id");
     let address = ([192, 0, 2, 1], 9443).into();
-    let gateway =
-        GatewayAddress { id, address, tcp: Some(([192, 0, 2, 1], 443).into()), zone: None };
+    let gateway = GatewayAddress {
+        id,
+        address,
+        tcp: Some(([192, 0, 2, 1], 443).into()),
+        tcp_host: None,
+        zone: None,
+    };
     let report = (*report(revision).report).clone();
     VersionedReport {
         revision,

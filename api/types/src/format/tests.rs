@@ -236,3 +236,12 @@ fn an_older_reader_can_neither_call_nor_serve_a_service_with_a_boundary() {
         assert_eq!(access.for_reader(reader), access.substitute());
     }
 }
+
+#[test]
+fn a_gateways_host_name_reaches_neither_older_readers_nor_the_rest_api() {
+    let parse = |json| serde_json::from_str::<GatewayAddress>(json).expect("a gateway");
+    let plain = parse(r#"{"id": "a", "address": "192.0.2.1:1"}"#);
+    let named = parse(r#"{"id": "a", "address": "192.0.2.1:1", "tcpHost": "gw.example.net"}"#);
+    assert_eq!((named.format(), named.for_rest_api()), (Format::NINTH, plain.clone()));
+    assert_eq!(named.for_reader(Format::EIGHTH), Some(plain));
+}

@@ -13,7 +13,8 @@ use crate::duration;
 use crate::finding::AgentDiagnostics;
 use crate::format::Format;
 use crate::id::{
-    ClusterName, GatewayName, InstanceId, Revision, Role, Timestamp, TrustDomain, ZoneName,
+    ClusterName, GatewayName, Hostname, InstanceId, Revision, Role, Timestamp, TrustDomain,
+    ZoneName,
 };
 use crate::limits;
 use crate::resource::host::HostGrant;
@@ -142,6 +143,10 @@ pub struct GatewayAddress {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(skip)]
     pub zone: Option<ZoneName>,
+    /// The host name of the TCP address, for proxies with rules by domain. Not in the REST API.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(skip)]
+    pub tcp_host: Option<Hostname>,
 }
 
 impl GatewayAddress {
@@ -157,6 +162,11 @@ impl GatewayAddress {
     #[must_use]
     pub fn without_zone(&self) -> Self {
         Self { zone: None, ..self.clone() }
+    }
+
+    #[must_use]
+    pub fn for_rest_api(&self) -> Self {
+        Self { tcp_host: None, ..self.without_zone() }
     }
 
     /// The address as people read it.
@@ -180,7 +190,7 @@ impl GatewayAddress {
     /// The oldest format that can represent this address.
     pub fn format(&self) -> Format {
         match self.tcp {
-            _ if self.zone.is_some() => Format::NINTH,
+            _ if self.zone.is_some() || self.tcp_host.is_some() => Format::NINTH,
             _ if self.is_outbound_only() => Format::EIGHTH,
             Some(_) => Format::GATEWAY_TCP,
             None => Format::FIRST,
@@ -192,7 +202,8 @@ impl GatewayAddress {
     pub fn for_reader(self, reader: Format) -> Option<Self> {
         let tcp = self.tcp.filter(|_| reader >= Format::GATEWAY_TCP);
         let zone = self.zone.filter(|_| reader >= Format::NINTH);
-        Some(Self { tcp, zone, ..self }).filter(|gateway| gateway.format() <= reader)
+        let tcp_host = self.tcp_host.filter(|_| reader >= Format::NINTH);
+        Some(Self { tcp, zone, tcp_host, ..self }).filter(|gateway| gateway.format() <= reader)
     }
 }
 

@@ -238,6 +238,7 @@ struct TableSession<'a> {
 impl TableSession<'_> {
     fn hello(&self, current: &CurrentTable) -> LocalHello {
         let (epoch, revision) = position(current);
+        let tcp = self.config.advertise_tcp.as_ref().or(self.config.advertise.as_ref());
         LocalHello {
             position: Some(TablePosition { epoch, revision }),
             advertise: address_text(self.names.get(&self.config.advertise)),
@@ -245,6 +246,7 @@ impl TableSession<'_> {
             is_replaced: reload::phase().is_replaced(),
             format: Format::CURRENT.into(),
             advertise_tcp: address_text(self.names.get(&self.config.advertise_tcp)),
+            tcp_host: tcp.and_then(AdvertisedAddress::host_name).unwrap_or_default().into(),
             zone: self.config.zone.clone().map(String::from).unwrap_or_default(),
         }
     }

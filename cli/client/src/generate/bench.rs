@@ -155,8 +155,13 @@ fn store_identity(
 fn snapshot_entries(arguments: &Arguments, anchors: &TrustBundle) -> Vec<SnapshotEntry> {
     let near = arguments.side == BenchSide::Near;
     let far = if near { &arguments.upstream[..] } else { std::slice::from_ref(&arguments.listen) };
-    let gateway =
-        |&address| GatewayAddress { id: gateway_id(address), address, tcp: None, zone: None };
+    let gateway = |&address| GatewayAddress {
+        id: gateway_id(address),
+        address,
+        tcp: None,
+        tcp_host: None,
+        zone: None,
+    };
     let gateways = far.iter().map(gateway);
     let cluster = |side: &str, gateways| {
         let name = cluster_name(side);

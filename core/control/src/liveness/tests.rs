@@ -112,7 +112,8 @@ fn a_clean_shutdown_is_forgotten_by_all_nodes_and_a_crash_is_reported() {
 
     // The agent still lists the gateway that shut down, and no longer lists the one that crashed.
     let address = "10.0.0.1:7000".parse().expect("an address");
-    let reported = GatewayAddress { id: key("gw-1").id, address, tcp: None, zone: None };
+    let reported =
+        GatewayAddress { id: key("gw-1").id, address, tcp: None, tcp_host: None, zone: None };
     let gateways = later.count_gateways(&east(), &[reported]);
     assert_eq!(gateways, GatewayCount { live: 0, total: 1 });
 
@@ -129,7 +130,8 @@ fn one_dead_gateway_of_two_is_counted_when_its_agent_has_forgotten_it() {
     liveness.subscriber_opened(key("gw-2"), start);
     liveness.subscriber_seen(&key("gw-1"), lives, after(start, 120));
     let address = "10.0.0.1:7000".parse().expect("an address");
-    let reported = GatewayAddress { id: key("gw-1").id, address, tcp: None, zone: None };
+    let reported =
+        GatewayAddress { id: key("gw-1").id, address, tcp: None, tcp_host: None, zone: None };
     let report = liveness.report(None, after(start, 121));
     assert_eq!(report.count_gateways(&east(), &[reported]), GatewayCount { live: 1, total: 2 });
 }

@@ -477,6 +477,7 @@ fn report_of(words: &[&str]) -> ReportChange {
                 id: arguments[0].parse().expect("an id"),
                 address: arguments[1].parse().expect("an address"),
                 tcp: arguments.get(2).map(|it| it.parse().expect("an address")),
+                tcp_host: None,
                 zone: None,
             }),
             "vip" => {

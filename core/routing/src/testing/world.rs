@@ -166,6 +166,7 @@ impl World {
                 id: parse(id),
                 address: parse(address),
                 tcp: None,
+                tcp_host: None,
                 zone: zone.parse().ok(),
             }
         });

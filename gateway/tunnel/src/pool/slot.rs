@@ -357,6 +357,7 @@ impl TunnelPool {
     ) -> Result<TunnelConnection, Error> {
         let DialTarget { peer, address, .. } = target;
         let name = trust_domain(&peer.cluster);
+        let host = address.tcp_host.as_ref().map(|it| it.as_str());
         let address = match transport {
             TransportKind::Quic => address.address,
             TransportKind::Tcp => address.tcp_address(),
@@ -364,7 +365,7 @@ impl TunnelPool {
         let dialled = self
             .inner
             .endpoint
-            .dial_sized(transport, address, name.as_str(), target.segments)
+            .dial_sized(transport, address, host, name.as_str(), target.segments)
             .await;
         self.verify_dialled(peer, dialled)
     }

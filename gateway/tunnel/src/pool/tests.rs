@@ -86,6 +86,7 @@ impl Gateway {
             id: self.id.gateway.clone(),
             address: self.address(),
             tcp: None,
+            tcp_host: None,
             zone: None,
         }
     }

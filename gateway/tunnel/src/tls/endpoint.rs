@@ -68,14 +68,18 @@ impl TlsEndpoint {
         self.listener.local_addr()
     }
 
+    /// A proxy gets `host` instead of the IP address, unless it has an exception for either.
     pub async fn dial(
         &self,
         address: SocketAddr,
+        host: Option<&str>,
         server_name: &str,
         segments: SegmentSize,
     ) -> Result<TunnelConnection, DialError> {
-        let target = address.to_string();
-        let socket = match self.proxy.filter(|proxy| proxy.is_used_for(&target)) {
+        let literal = address.to_string();
+        let target = host.map_or(literal.clone(), |host| format!("{host}:{}", address.port()));
+        let proxy = self.proxy.filter(|it| it.is_used_for(&target) && it.is_used_for(&literal));
+        let socket = match proxy {
             Some(proxy) => proxy.connect(&target).await.map(TlsSocket::Proxied),
             None if segments == SegmentSize::Small => {
                 connect_with_small_segments(address).await.map(TlsSocket::Direct)
