@@ -19,8 +19,8 @@ use rialto_wire::grpc::agent_reply::Message as ToAgent;
 use rialto_wire::grpc::control_server::{self, ControlServer};
 use rialto_wire::grpc::join_server::{self, JoinServer};
 use rialto_wire::grpc::{
-    AgentMessage, AgentReply, Anchor, BridgeMessage, Heartbeat, RedeemRequest, ReportPosition,
-    SubscriberMessage, problem_to_status,
+    AgentMessage, AgentReply, Anchor, BridgeMessage, FleetReply, Heartbeat, Json, RedeemRequest,
+    ReportPosition, SubscriberMessage, problem_to_status,
 };
 use rialto_wire::identity::{Issuer, KeyRequest, TrustBundle, token};
 use rialto_wire::subscribe::{self, ConfigHandler, HandlerError, TableConfig};
@@ -98,6 +98,10 @@ impl join_server::Join for StubControlPlane {
 impl control_server::Control for StubControlPlane {
     type AgentStream = ReceiverStream<Result<AgentReply, Status>>;
     type SubscribeStream = ReceiverStream<Result<BridgeMessage, Status>>;
+
+    async fn poll_fleet(&self, _: Request<Json>) -> Result<Response<FleetReply>, Status> {
+        Err(Status::unimplemented("no further machines here"))
+    }
 
     async fn agent(
         &self,
@@ -243,6 +247,7 @@ fn config(folder: &Path, token: Option<String>) -> Config {
         data_folder: folder.join("agent"),
         registry: RegistrySource::Static(folder.join("fleet.yaml")),
         discovery: Default::default(),
+        fleet: Default::default(),
         socket: folder.join("agent.sock"),
         listen: any,
         advertise: None,

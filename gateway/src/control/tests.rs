@@ -17,7 +17,7 @@ use rialto_wire::grpc::local_join_server::{LocalJoin, LocalJoinServer};
 use rialto_wire::grpc::local_server::{Local, LocalServer};
 use rialto_wire::grpc::{
     self, AgentMessage, AgentReply, Anchor, BridgeMessage, Credentials, Delta, FirstRequest,
-    IssueRequest, LocalCredentials, LocalMessage, LocalReply, SubscriberMessage,
+    FleetReply, IssueRequest, Json, LocalCredentials, LocalMessage, LocalReply, SubscriberMessage,
 };
 use rialto_wire::identity::{self, ClientAuth, ExpectedPeer, Issuer, KeyRequest};
 use rialto_wire::transport;
@@ -374,6 +374,10 @@ struct Bridge {
 impl ControlService for Bridge {
     type AgentStream = Replies<AgentReply>;
     type SubscribeStream = Replies<BridgeMessage>;
+
+    async fn poll_fleet(&self, _: Request<Json>) -> Result<Response<FleetReply>, Status> {
+        Err(Status::unimplemented("no further machines here"))
+    }
 
     async fn agent(
         &self,
