@@ -60,6 +60,16 @@ impl RegistryClient {
         Self { check, ..self }
     }
 
+    /// A client for each server, which tries no other.
+    pub fn for_each_server(&self) -> Vec<Self> {
+        let only = |url: &BaseUrl| Self {
+            urls: vec![url.clone()],
+            preferred: Arc::default(),
+            ..self.clone()
+        };
+        self.urls.iter().map(only).collect()
+    }
+
     /// The position of the server that is asked first.
     pub fn preferred(&self) -> usize {
         self.preferred.load(Ordering::Relaxed)

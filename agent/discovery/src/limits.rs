@@ -105,6 +105,8 @@ pub(crate) const CONSUL_CHECK_TTL_RANGE: RangeInclusive<Duration> =
     Duration::from_secs(3)..=Duration::from_secs(7 * 86_400);
 /// How long a critical entry stays visible to operators before Consul removes it.
 pub(crate) const CONSUL_CRITICAL_RETENTION: Duration = Duration::from_secs(600);
+/// How long a deletion waits for the Consul agents that are not in use.
+pub(crate) const CONSUL_CLEANUP_TIMEOUT: Duration = Duration::from_secs(1);
 /// Consul's limits for a service's metadata: pairs, and bytes of a key and of a value.
 pub(crate) const CONSUL_META_PAIRS_MAX: usize = 64;
 pub(crate) const CONSUL_META_KEY_BYTES_MAX: usize = 128;

@@ -174,6 +174,8 @@ impl Translator<'_> {
             None
         });
         let weight = weight.and_then(|it| NonZeroU16::new(it.try_into().unwrap_or(u16::MAX)));
+        // Earlier gateways ignore weights, and a key must select one endpoint at every gateway.
+        let weight = weight.filter(|_| !self.is_upgrading);
         SourceEndpoint { host: host.clone(), port: *port, is_down: *is_down, zone, weight }
     }
 

@@ -8,7 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use rialto_control::statement_sync::{
-    BatchBudget, KindListing, StatementBatch, StatusBatch, keep_served, within_size_limit,
+    BatchBudget, KindListing, StatementBatch, StatusBatch, into_invalid, keep_served,
+    within_size_limit,
 };
 use rialto_types::format::Format;
 use rialto_types::map::Map;
@@ -93,7 +94,7 @@ impl StatementUplink {
             self.statuses = current.statements.iter().map(refused).collect();
             return StatementAction::Nothing;
         }
-        let storable = (format < Format::CURRENT).then(|| self.refuse_newer_kinds(current, format));
+        let storable = (format < Format::CURRENT).then(|| self.refuse_newer(current, format));
         let current = storable.as_ref().unwrap_or(current);
         if let Some(since) = self.session.in_flight {
             let is_late = now.duration_since(since) > limits::STATEMENTS_TIMEOUT;
@@ -114,11 +115,8 @@ impl StatementUplink {
     }
 
     /// Returns the statements that the control plane can store, and gives the others a status.
-    fn refuse_newer_kinds(
-        &mut self,
-        current: &ClusterStatements,
-        format: Format,
-    ) -> ClusterStatements {
+    /// A newer spec of a stored kind becomes invalid, because leaving it out would withdraw it.
+    fn refuse_newer(&mut self, current: &ClusterStatements, format: Format) -> ClusterStatements {
         let is_stored = |kind: Kind| first_format(kind) <= format;
         self.statuses = self.statuses.filtered(|key, _| is_stored(key.kind));
         let mut storable = current.clone();
@@ -126,6 +124,12 @@ impl StatementUplink {
         for (key, statement) in current.statements.iter().filter(|(key, _)| !is_stored(key.kind)) {
             self.statuses.insert(key.clone(), refusal(statement));
             storable.statements.remove(key);
+        }
+        for (key, statement) in &current.statements {
+            if is_stored(key.kind) && statement.format() > format {
+                let invalid = into_invalid(statement.clone(), UPGRADE_UNFINISHED.into());
+                storable.statements.insert(key.clone(), invalid);
+            }
         }
         storable
     }

@@ -96,8 +96,9 @@ fn object_schema(kind: Kind) -> Value {
     for (path, keywords) in constraints(kind) {
         constrain(&mut spec, path, &keywords);
     }
+    let may_restrict = matches!(kind, Kind::AccessPolicy | Kind::FailoverPolicy);
     // An alias without its misspelled `clusters` would apply in all clusters.
-    if kind == Kind::AccessPolicy || kind.category() == Category::Naming {
+    if may_restrict || kind.category() == Category::Naming {
         keep_unknown_fields(&mut spec);
     }
     let mut schema = json!({
@@ -115,8 +116,8 @@ fn object_schema(kind: Kind) -> Value {
             "status": status_schema(),
         },
     });
-    if kind == Kind::AccessPolicy {
-        // A `jwt` that is indented too little ends up beside the spec.
+    if may_restrict {
+        // A `jwt` or `only` that is indented too little ends up beside the spec.
         schema[KEEP_UNKNOWN_FIELDS] = json!(true);
     }
     schema

@@ -22,7 +22,8 @@ mod silence;
 mod statuses;
 
 pub use batch::{
-    BatchBudget, KindListing, StatementBatch, differences, halves, read_batch, within_size_limit,
+    BatchBudget, KindListing, StatementBatch, differences, halves, into_invalid, read_batch,
+    within_size_limit,
 };
 pub use ignored::IgnoredPolicies;
 pub use own_status::{CONTROLLER, is_own, status_without_agent};

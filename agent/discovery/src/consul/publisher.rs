@@ -8,14 +8,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use http::HeaderValue;
+use futures::future::join_all;
+use http::{HeaderValue, Method};
 use serde_json::{Value, json};
 use tokio::sync::Mutex;
 
 use super::catalog;
 use super::client::ConsulClient;
 use crate::adapter::{OWNER_KEY, PublishedService, Record, RegistryPublisher, RenderError};
-use crate::http::escape;
+use crate::http::{RegistryClient, escape};
 use crate::limits;
 
 /// Marks a listed record that is in the catalog, although it belongs at the Consul agent.
@@ -31,12 +32,16 @@ pub(super) struct ConsulPublisher {
     is_remote: AtomicBool,
     /// The token that each entry was registered with. The Consul agent keeps using that one.
     tokens: Mutex<BTreeMap<String, Option<HeaderValue>>>,
+    /// Each of `consul.urls`, and whether it has timed out since the last `list`.
+    servers: Vec<(RegistryClient, AtomicBool)>,
 }
 
 impl ConsulPublisher {
     pub(super) fn new(client: ConsulClient, owner: &str, check_ttl: Duration) -> Self {
         let (is_remote, tokens) = Default::default();
+        let servers = client.http.for_each_server().into_iter();
         Self {
+            servers: servers.map(|it| (it, AtomicBool::new(false))).collect(),
             client,
             owner: owner.into(),
             node: format!("rialto-{owner}"),
@@ -72,6 +77,23 @@ impl ConsulPublisher {
         }
     }
 
+    /// A Consul agent that was in use earlier has its own copy. If this fails, the TTL ends it.
+    async fn deregister_elsewhere(&self, path: &str) {
+        let (target, preferred) = (self.client.target(path), self.client.http.preferred());
+        let target = target.as_str();
+        let mut requests = Vec::new();
+        for (at, (server, is_silent)) in self.servers.iter().enumerate() {
+            if at != preferred && !is_silent.load(Ordering::Relaxed) {
+                requests.push(async move {
+                    let sent = server.send(Method::PUT, target, None);
+                    let sent = tokio::time::timeout(limits::CONSUL_CLEANUP_TIMEOUT, sent).await;
+                    is_silent.fetch_or(sent.is_err(), Ordering::Relaxed);
+                });
+            }
+        }
+        join_all(requests).await;
+    }
+
     async fn pass_check(&self, record: &Record) -> anyhow::Result<()> {
         self.client.put(&format!("agent/check/pass/service:{}", escape(&record.id)), None).await
     }
@@ -84,6 +106,9 @@ impl RegistryPublisher for ConsulPublisher {
     }
 
     async fn list(&self) -> anyhow::Result<Vec<Record>> {
+        for (_, is_silent) in &self.servers {
+            is_silent.store(false, Ordering::Relaxed);
+        }
         let node = self.client.get(&format!("catalog/node/{}", escape(&self.node))).await?;
         let mut records = catalog::parse_own(&node["Services"], &self.owner)?;
         if let Some(wanted) = self.client.datacenter.as_deref().filter(|it| !it.is_empty()) {
@@ -149,7 +174,9 @@ impl RegistryPublisher for ConsulPublisher {
             return self.unless_gone(record, deleted).await;
         }
         let path = format!("agent/service/deregister/{}", escape(&record.id));
-        self.unless_gone(record, self.client.put(&path, None).await).await
+        let deleted = self.client.put(&path, None).await;
+        self.deregister_elsewhere(&path).await;
+        self.unless_gone(record, deleted).await
     }
 
     async fn renew(&self, record: &Record) -> anyhow::Result<()> {

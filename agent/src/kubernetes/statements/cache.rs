@@ -37,10 +37,11 @@ impl StatementCache {
     }
 
     pub(super) fn handle(&mut self, kind: Kind, update: WatchUpdate<LiveObject>) {
-        if kind == Kind::AccessPolicy {
+        // A FailoverPolicy's withdrawal needs the CRD's age too, but does not wait for it.
+        if matches!(kind, Kind::AccessPolicy | Kind::FailoverPolicy) {
             if matches!(update, WatchUpdate::Changed(Delta::All(_) | Delta::Deleted(_))) {
                 self.needs_crd_check = true;
-            } else if matches!(update, WatchUpdate::Missing) {
+            } else if kind == Kind::AccessPolicy && matches!(update, WatchUpdate::Missing) {
                 self.needs_crd_check = false;
             }
         }

@@ -28,7 +28,7 @@ pub(super) struct LiveObject {
     metadata: LiveMetadata,
     spec: Value,
     status: Value,
-    /// `kind`, and what the CRD of AccessPolicy keeps beside the spec, such as a misplaced `jwt`.
+    /// `kind`, and what a policy's CRD keeps beside the spec, such as a misplaced `jwt`.
     #[serde(flatten)]
     other_fields: BTreeMap<String, IgnoredAny>,
 }
@@ -129,11 +129,13 @@ impl LiveMetadata {
     /// nothing below it into "any caller". Its annotation keeps them for validation.
     fn spec_as_written(&self, kind: Kind, mut spec: Value) -> Value {
         let text = &self.annotations.last_applied;
-        if !matches!(kind, Kind::AccessPolicy | Kind::ServiceAlias) || !text.contains("null") {
+        if !matches!(kind, Kind::AccessPolicy | Kind::FailoverPolicy | Kind::ServiceAlias)
+            || !text.contains("null")
+        {
             return spec;
         }
         let applied: Value = serde_json::from_str(text).unwrap_or_default();
-        for field in ["rules", "jwt", "clusters"] {
+        for field in ["rules", "jwt", "clusters", "only", "sameRegion"] {
             // Somebody may have edited the field since.
             if let Some(written) = applied["spec"].get(field)
                 && without_nulls(written) == spec[field]
@@ -191,7 +193,8 @@ fn is_import(reference: &Value) -> bool {
 
 fn content(key: &Key, spec: Value, unknown_field: Option<String>) -> StatementContent {
     let targets = if key.kind == Kind::AccessPolicy { targets(key, &spec) } else { Vec::new() };
-    let parsed = match unknown_field.filter(|_| key.kind == Kind::AccessPolicy) {
+    let may_restrict = matches!(key.kind, Kind::AccessPolicy | Kind::FailoverPolicy);
+    let parsed = match unknown_field.filter(|_| may_restrict) {
         Some(field) => Err((field, "is unknown; move it into `spec`, or remove it".to_owned())),
         None => parse(key, spec),
     };

@@ -392,3 +392,18 @@ fn a_null_that_kubectl_dropped_from_an_access_policy_is_rejected_until_the_rules
         assert_eq!(matches!(content, StatementContent::Valid(_)), is_valid, "{content:?}");
     }
 }
+
+#[test]
+fn a_boundary_that_kubectl_dropped_is_rejected() {
+    for (field, is_valid) in [("only", false), ("sameRegion", false), ("order", true)] {
+        let applied = format!(r#"{{"spec": {{"{field}": null}}}}"#);
+        let annotations = json!({"kubectl.kubernetes.io/last-applied-configuration": applied});
+        let object: LiveObject = serde_json::from_value(json!({
+            "metadata": {"namespace": "shop", "name": "web", "annotations": annotations},
+            "spec": {"targetRefs": [import("web")]},
+        }))
+        .expect("readable");
+        let content = object.convert(Kind::FailoverPolicy).1.expect("a statement").content;
+        assert_eq!(matches!(content, StatementContent::Valid(_)), is_valid, "{field}");
+    }
+}

@@ -1,5 +1,6 @@
 use rialto_control::statement_sync::{differences, read_batch};
 use rialto_types::id::Timestamp;
+use rialto_types::object::Spec;
 use rialto_types::resource::statement::{InvalidSpec, StatementContent, StatementSource};
 
 use super::*;
@@ -187,6 +188,27 @@ fn an_alias_is_held_back_until_the_upgrade_is_finished() {
     sync(&mut uplink, &current, &mut stored, Instant::now());
     assert_eq!(stored.len(), 1);
     assert_eq!(uplink.statuses().get(&alias.key), Some(&refusal(&alias)));
+    uplink.handle_format(Format::NINTH);
+    sync(&mut uplink, &current, &mut stored, Instant::now());
+    assert_eq!(stored, current.statements);
+}
+
+#[test]
+fn a_newer_spec_is_invalid_and_keeps_its_targets_until_the_upgrade_is_finished() {
+    let spec = serde_json::json!({
+        "targetRefs": [{"group": "multicluster.x-k8s.io", "kind": "ServiceImport", "name": "web"}],
+        "action": "ALLOW",
+        "rules": [{}],
+        "requireCertificate": true,
+    });
+    let spec = Spec::AccessPolicy(serde_json::from_value(spec).expect("a spec"));
+    let newer = Statement { content: StatementContent::Valid(Box::new(spec)), ..statement("a", 1) };
+    let mut current = cluster(&[KIND], &["a"]);
+    current.statements.insert(newer.key.clone(), newer);
+    let (mut uplink, mut stored) = (connected(), Map::default());
+    let batches = sync(&mut uplink, &current, &mut stored, Instant::now());
+    let StatementContent::Invalid(sent) = &batches[0].stated[0].content else { panic!("valid") };
+    assert_eq!(sent.targets[0].to_string(), "books/web");
     uplink.handle_format(Format::NINTH);
     sync(&mut uplink, &current, &mut stored, Instant::now());
     assert_eq!(stored, current.statements);

@@ -45,6 +45,13 @@ fn the_api_server_drops_no_field_of_an_access_policy() {
     assert_eq!(pruned, [".metadata", ".status", ".status.conditions"]);
 }
 
+#[test]
+fn the_api_server_drops_no_misspelled_boundary() {
+    let schema = object_schema(Kind::FailoverPolicy);
+    assert_eq!(schema[KEEP_UNKNOWN_FIELDS], json!(true));
+    assert_eq!(schema["properties"]["spec"][KEEP_UNKNOWN_FIELDS], json!(true));
+}
+
 /// Collects the objects whose unknown fields the API server drops.
 fn find_pruned(schema: &Value, path: &str, pruned: &mut Vec<String>) {
     let schema = schema.get("items").unwrap_or(schema);

@@ -14,6 +14,7 @@ use crate::format::Format;
 use crate::id::{ClusterName, ServiceName, Timestamp};
 use crate::map::Map;
 use crate::object::{Key, Kind, Spec};
+use crate::resource::spec::ResourceSpec;
 
 /// The kinds that a cluster can state. Workspaces, roles and clusters decide whom policies admit,
 /// so they never come from a cluster.
@@ -42,6 +43,16 @@ pub struct Statement {
     pub key: Key,
     pub source: StatementSource,
     pub content: StatementContent,
+}
+
+impl Statement {
+    /// The oldest format that can represent the content.
+    pub fn format(&self) -> Format {
+        match &self.content {
+            StatementContent::Valid(spec) => spec.format().max(Format::EIGHTH),
+            StatementContent::Invalid(_) => Format::EIGHTH,
+        }
+    }
 }
 
 /// The version of a Kubernetes object. The control plane cannot verify any of it.

@@ -20,6 +20,7 @@ mod versions;
 /// The enforced policies of a service, ordered by name. `None` if it has none.
 pub(super) fn compile(state: &State, service: &ServiceName) -> Option<AccessEntry> {
     let mut keys = state.restricting_policies(service);
+    keys.retain(|key| key.kind == Kind::AccessPolicy);
     let referrers = state.referrers(&Reference::Service(service.clone()));
     keys.extend(referrers.filter(|it| it.spec.kind() == Kind::AccessPolicy).map(Resource::key));
     let all = keys.iter().map(|key| compile_versions(state, key, service)).collect();

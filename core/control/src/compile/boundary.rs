@@ -1,5 +1,5 @@
 //! Compiles `only` and `sameRegion`. They all apply, also those of a FailoverPolicy whose order an
-//! older one shadows.
+//! older one shadows, and those of the differing versions that clusters state.
 
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::{ClusterName, ServiceName};
@@ -19,10 +19,22 @@ pub(super) fn compile(state: &State, service: &ServiceName) -> Vec<Boundary> {
 }
 
 pub(super) fn of_policies(state: &State, service: &ServiceName) -> impl Iterator<Item = Boundary> {
-    oldest_first(state, service, Kind::FailoverPolicy).into_iter().filter_map(|policy| {
+    let mut differing = Vec::new();
+    for key in state.restricting_policies(service) {
+        for spec in state.restrictions(&key) {
+            if let Spec::FailoverPolicy(spec) = spec
+                && spec.target_refs.iter().any(|target| target.name == service.name)
+            {
+                differing.extend(boundary(|| key.to_string(), &spec.only, spec.same_region));
+            }
+        }
+    }
+    let policies = oldest_first(state, service, Kind::FailoverPolicy).into_iter();
+    let in_force = policies.filter_map(|policy| {
         let Spec::FailoverPolicy(spec) = &policy.spec else { return None };
         boundary(|| policy.key().to_string(), &spec.only, spec.same_region)
-    })
+    });
+    in_force.chain(differing)
 }
 
 fn boundary(

@@ -14,7 +14,7 @@ use rialto_types::resource::cluster::JoinTokenSpec;
 use rialto_types::resource::host::HostSpec;
 use rialto_types::resource::rollout::RolloutPlan;
 use rialto_types::resource::route::BackendRef;
-use rialto_types::resource::statement::StatementChange;
+use rialto_types::resource::statement::{Statement, StatementChange};
 use rialto_types::resource::tenancy::ApiTokenSpec;
 use rialto_types::snapshot::AssignedAddresses;
 use serde::{Deserialize, Serialize};
@@ -264,6 +264,12 @@ impl Action {
                 Format::NINTH
             }
             Action::Undo(put) => put.resource.format().max(Format::NINTH),
+            Action::TakeOver(put) | Action::Override(put) => {
+                put.resource.format().max(Format::EIGHTH)
+            }
+            Action::ApplyStatements { change, .. } => {
+                change.stated.iter().map(Statement::format).fold(Format::EIGHTH, Format::max)
+            }
             Action::ShiftService { .. }
             | Action::BeginServiceRollout { .. }
             | Action::RevertObjects { .. }
@@ -273,19 +279,18 @@ impl Action {
             | Action::Rotate { .. }
             | Action::Reseal(_)
             | Action::CreateApiToken { .. }
-            | Action::ApplyStatements { .. }
             | Action::SetSilent { .. }
             | Action::RequestImports { .. }
             | Action::ExpireImports { .. }
-            | Action::TakeOver(_)
             | Action::Release { .. }
-            | Action::Override(_)
             | Action::Audit { .. } => Format::EIGHTH,
             Action::BeginRollout { .. } | Action::SteerRollout { .. } => Format::FIFTH,
             Action::ReplaceToken { .. } | Action::ShiftClusters { .. } => Format::FOURTH,
             Action::RemoveMember { .. } | Action::Refound(_) => Format::THIRD,
             // Older nodes would store the annotation, and delete the object all the same.
-            Action::Put(put) if put.resource.metadata.is_protected() => Format::EIGHTH,
+            Action::Put(put) if put.resource.metadata.is_protected() => {
+                put.resource.format().max(Format::EIGHTH)
+            }
             Action::Put(put) => put.resource.format(),
             Action::Bootstrap(Bootstrap { format, .. }) | Action::FinishUpgrade { format } => {
                 *format

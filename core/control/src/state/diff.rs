@@ -78,7 +78,13 @@ impl State {
                 }
             }
         }
-        diff.access.extend(self.changed_restrictions(before));
+        for service in self.changed_restrictions(before) {
+            let keys = [self, before].map(|state| state.restricting_policies(&service));
+            if keys.iter().flatten().any(|key| key.kind == Kind::FailoverPolicy) {
+                diff.failover.insert(service.clone());
+            }
+            diff.access.insert(service);
+        }
         if diff.owners {
             diff.access.extend(self.statements.restricted_services().cloned());
             let by_owner =

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //!  statements ──▶ claims ── grants, silence ──▶ winner ── overrides ──▶ an ordinary object
-//!                                          └──▶ restrictions: an AccessPolicy's other versions
+//!                                          └──▶ restrictions: a policy's other versions
 //! ```
 
 mod apply;
@@ -36,7 +36,7 @@ pub(super) struct Statements {
     /// Derived: what each cluster states.
     #[serde(skip)]
     by_cluster: Map<ClusterName, ClusterClaims>,
-    /// Derived: the AccessPolicies that have a restriction with this target.
+    /// Derived: the policies that have a restriction with this target.
     #[serde(skip)]
     restricting: Map<ServiceName, BTreeSet<Key>>,
     /// Derived: the claims that wait for room in their workspace's budget.
@@ -53,17 +53,17 @@ pub(super) struct Statements {
 struct StatedObject {
     key: Key,
     claims: Map<ClusterName, Claim>,
-    /// The versions of an AccessPolicy that were in effect when their cluster, grant or CRD was
+    /// The versions of a policy that were in effect when their cluster, grant or CRD was
     /// removed.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     orphans: BTreeMap<ClusterName, Spec>,
     /// The stated spec in force. The stored object differs from it while it is overridden.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     in_force: Option<Spec>,
-    /// The other versions of an AccessPolicy whose denials hold too.
+    /// The other versions of a policy whose denials hold too.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     restrictions: Vec<Spec>,
-    /// The version of an AccessPolicy that was withdrawn last, and its `since`. If the object is
+    /// The version of a policy that was withdrawn last, and its `since`. If the object is
     /// created again, it keeps that age.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     withdrawn: Option<(Spec, Revision)>,
@@ -134,12 +134,12 @@ impl State {
         self.statements.objects.get(key)?.in_force.as_ref()
     }
 
-    /// The versions of an AccessPolicy whose denials hold beside those of the object.
+    /// The versions of a policy whose denials hold beside those of the object.
     pub fn restrictions(&self, key: &Key) -> &[Spec] {
         self.statements.objects.get(key).map(|it| it.restrictions.as_slice()).unwrap_or_default()
     }
 
-    /// The AccessPolicies that have a restriction which targets the service.
+    /// The policies that have a restriction which targets the service.
     pub(crate) fn restricting_policies(&self, service: &ServiceName) -> BTreeSet<Key> {
         self.statements.restricting.get(service).cloned().unwrap_or_default()
     }
@@ -251,7 +251,9 @@ impl StatedObject {
     fn withdraw(&mut self, cluster: &ClusterName) -> Option<StatementSource> {
         let removed = self.claims.remove(cluster)?;
         let claim = &removed.1;
-        if claim.is_granted && claim.was_valid && self.key.kind == Kind::AccessPolicy {
+        let restricts = self.key.kind == Kind::AccessPolicy
+            || self.in_force.iter().chain(&self.restrictions).any(is_restrictive);
+        if claim.is_granted && claim.was_valid && restricts {
             self.withdrawn = claim.spec().map(|spec| (spec.clone(), claim.since));
         }
         Some(claim.statement.source.clone())
@@ -286,6 +288,12 @@ impl Claim {
 pub(super) fn resource_of(key: &Key, spec: &Spec) -> Resource {
     let metadata = Metadata::new(key.namespace.clone(), key.name.clone());
     Resource { metadata, spec: spec.clone() }
+}
+
+/// Whether losing the spec could open a service, or let its calls cross a boundary.
+fn is_restrictive(spec: &Spec) -> bool {
+    spec.kind() == Kind::AccessPolicy
+        || matches!(spec, Spec::FailoverPolicy(it) if it.same_region || !it.only.is_empty())
 }
 
 /// The targets of an enforced AccessPolicy; none for any other spec.

@@ -83,6 +83,11 @@ pub fn within_size_limit(statement: Statement) -> Statement {
         return statement;
     }
     let reason = format!("has {bytes} bytes, and at most {max} are allowed; split the object");
+    into_invalid(statement, reason)
+}
+
+/// An invalid statement in place of this one. An AccessPolicy keeps its targets.
+pub fn into_invalid(statement: Statement, reason: String) -> Statement {
     // `to_value` would compile a second serializer for every kind.
     let json = serde_json::to_vec(&statement).and_then(|text| serde_json::from_slice(&text));
     let json: Value = json.expect("text keys only");

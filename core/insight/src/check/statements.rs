@@ -86,5 +86,6 @@ fn check_verdict(
 
 fn delete(key: &Key) -> String {
     let namespace = key.namespace.as_ref().map(|it| format!("{it}/")).unwrap_or_default();
-    format!("`rialto delete accesspolicy {namespace}{}`", key.name)
+    let kind = key.kind.as_str().to_lowercase();
+    format!("`rialto delete {kind} {namespace}{}`", key.name)
 }

@@ -87,6 +87,10 @@ fn preference(ctx: &PickContext<'_, '_>) -> ZonePreference {
     if let Some(zones) = config.and_then(|it| it.zones) {
         return zones;
     }
+    // The shares add up only if every gateway follows zones, and earlier releases do not.
+    if ctx.snapshot.is_upgrading() {
+        return ZonePreference::Ignore;
+    }
     let service = &ctx.service.name;
     let imported = ctx.snapshot.imports.get(service);
     if ctx.table.zones.same_zone.contains(service)

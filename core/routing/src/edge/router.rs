@@ -501,7 +501,8 @@ fn find_backend<'a>(
 ) -> Result<(), RouteLoss> {
     let mut loss = None;
     for PreparedRule { backends, .. } in matching {
-        if backends.iter().any(|it| destination(Some(it)).is_ok_and(|found| found == wanted)) {
+        if backends.iter().any(|it| destination(Some(it)).is_ok_and(|found| is_same(found, wanted)))
+        {
             return Ok(());
         }
         let is_valid = !backends.is_empty() && backends.iter().all(|it| it.target.is_ok());
@@ -509,6 +510,14 @@ fn find_backend<'a>(
             if is_valid { loss.or(Some(RouteLoss::Replaced)) } else { Some(RouteLoss::Withdrawn) };
     }
     Err(loss.unwrap_or(RouteLoss::Withdrawn))
+}
+
+/// A Service and its import count as one backend, so that failover and failback end no open call.
+fn is_same(a: Destination<'_>, b: Destination<'_>) -> bool {
+    a.port == b.port
+        && (a.service == b.service
+            || a.service.to_local() == *b.service
+            || *a.service == b.service.to_local())
 }
 
 /// The error names no object: it goes to a client outside the federation.

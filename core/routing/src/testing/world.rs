@@ -138,6 +138,10 @@ impl World {
     fn zone(&mut self, words: &mut Words<'_>) {
         let all: Vec<_> = words.list("gateways").map(parse).collect();
         self.health.zones = GatewayZones::new(Some(&parse(words.next())), all.iter());
+        // Zones apply only after the upgrade.
+        if let Some(names) = &mut self.snapshot.names {
+            names.upgraded = true;
+        }
     }
 
     /// `boundary NS/NAME [only=A,B] [sameRegion]`

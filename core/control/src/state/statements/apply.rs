@@ -17,7 +17,7 @@ use rialto_types::resource::statement::{
 use rialto_types::resource::validate::FieldError;
 
 use super::names::has_names;
-use super::{Claim, enforced_targets, resource_of};
+use super::{Claim, enforced_targets, is_restrictive, resource_of};
 use crate::limits;
 use crate::size::json_bytes;
 use crate::state::kinds::KindRules;
@@ -83,14 +83,17 @@ impl State {
     }
 
     /// A new agent may run in a rebuilt cluster that does not have its objects yet. Its first list
-    /// must not open services, so the AccessPolicies are orphans until it states them again.
+    /// must not open services, so restrictive policies are orphans until it states them again.
     pub(in crate::state) fn orphan_policies_of(
         &mut self,
         cluster: &ClusterName,
         at: ApplyContext,
     ) -> Effect {
         let mut keys = self.statements.keys_of(cluster);
-        keys.retain(|key| key.kind == Kind::AccessPolicy);
+        keys.retain(|key| {
+            let spec = self.statements.claim(cluster, key).and_then(Claim::spec);
+            key.kind == Kind::AccessPolicy || spec.is_some_and(is_restrictive)
+        });
         let mut effects = Vec::new();
         for key in &keys {
             let mut record = self.statements.record(key);

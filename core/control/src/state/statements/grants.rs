@@ -9,7 +9,7 @@ use rialto_types::id::{ClusterName, Namespace};
 use rialto_types::object::{Key, Kind};
 use rialto_types::rbac::{Location, Scope};
 
-use super::StatedObject;
+use super::{StatedObject, is_restrictive};
 use crate::state::error::abbreviate;
 use crate::state::{ApplyContext, Effect, State, covers};
 
@@ -39,7 +39,7 @@ impl State {
         for cluster in self.statements.by_cluster.clone().keys() {
             if has_changed_grants || !self.clusters.contains_key(cluster) {
                 let changed = self.update_grants(cluster);
-                orphaned.extend(changed.iter().filter(|it| it.kind == Kind::AccessPolicy).cloned());
+                orphaned.extend(changed.iter().cloned());
                 keys.extend(changed);
             }
         }
@@ -109,11 +109,11 @@ impl StatedObject {
         }
     }
 
-    /// Losing an AccessPolicy could open a service, so a version in effect becomes an orphan.
+    /// A restrictive version that is in effect becomes an orphan.
     pub(super) fn keep_as_orphan(&mut self, cluster: &ClusterName) {
         let claim = self.claims.get(cluster).filter(|claim| claim.is_granted);
         let spec = claim.and_then(|claim| claim.spec());
-        let kept = spec.filter(|it| it.kind() == Kind::AccessPolicy && self.is_in_effect(it));
+        let kept = spec.filter(|it| is_restrictive(it) && self.is_in_effect(it));
         if let Some(spec) = kept.cloned() {
             self.orphans.insert(cluster.clone(), spec);
         }

@@ -3,6 +3,7 @@
 use rialto_types::id::ClusterName;
 use rialto_types::object::{Key, Kind};
 
+use super::is_restrictive;
 use crate::state::command::Put;
 use crate::state::{Action, ApplyContext, ApplyError, Effect, Precondition, State, Success};
 
@@ -28,6 +29,7 @@ impl State {
     /// Whether the object disappears when this cluster is deleted.
     pub(in crate::state) fn goes_with_cluster(&self, key: &Key, cluster: &ClusterName) -> bool {
         key.kind != Kind::AccessPolicy
+            && !self.stated_spec(key).is_some_and(is_restrictive)
             && self.owning_cluster(key).is_some()
             && self.stating_clusters(key).iter().all(|stating| stating == cluster)
     }
@@ -69,7 +71,7 @@ impl State {
         Ok(effect)
     }
 
-    /// Deletes the versions of a stated AccessPolicy that only removed or silent clusters uphold
+    /// Deletes the versions of a stated policy that only removed or silent clusters uphold
     /// against the others. Any other delete of a stated object is rejected.
     pub(in crate::state) fn delete_orphans(
         &mut self,

@@ -6,7 +6,7 @@ use rialto_types::id::{ClusterName, Revision, ServiceName};
 use rialto_types::object::{Kind, Resource, Spec};
 use rialto_types::resource::owner::Owner;
 
-use super::{StatedObject, enforced_targets, resource_of};
+use super::{StatedObject, enforced_targets, is_restrictive, resource_of};
 use crate::state::traffic::{faults, shift};
 use crate::state::{ApplyContext, Effect, State, Success};
 
@@ -184,14 +184,14 @@ impl StatedObject {
         Some((kept.unwrap_or(best).cluster.clone(), best.spec.clone()))
     }
 
-    /// The other versions of an AccessPolicy whose denials hold. Silence alone must not open a
+    /// The other versions of a policy whose restrictions hold. Silence alone must not open a
     /// service, so a silent cluster's version holds until a connected cluster states a newer one.
     fn restrictions_beside(
         &self,
         in_force: Option<&Spec>,
         silent: &BTreeSet<ClusterName>,
     ) -> Vec<Spec> {
-        if self.key.kind != Kind::AccessPolicy {
+        if !matches!(self.key.kind, Kind::AccessPolicy | Kind::FailoverPolicy) {
             return Vec::new();
         }
         let newest = self.connected_versions(silent).iter().map(|it| it.since).max();
@@ -199,7 +199,7 @@ impl StatedObject {
         for SpecVersion { spec, origin, since, .. } in self.versions(silent) {
             let holds = origin != VersionOrigin::Silent
                 || (self.is_in_effect(spec) && newest < Some(since));
-            if holds && Some(spec) != in_force && !holding.contains(spec) {
+            if holds && is_restrictive(spec) && Some(spec) != in_force && !holding.contains(spec) {
                 holding.push(spec.clone());
             }
         }

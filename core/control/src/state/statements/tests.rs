@@ -6,13 +6,14 @@ use rialto_routing::choose::HttpRequest;
 use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, ServiceName};
 use rialto_types::object::Key;
-use rialto_types::resource::statement::StatementVerdict;
+use rialto_types::resource::statement::{StatementChange, StatementVerdict};
 use rialto_types::snapshot::Snapshot;
 use serde_json::{Value, json};
 
 use crate::compile::Compilation;
 use crate::limits;
-use crate::state::{State, codec};
+use crate::state::command::Put;
+use crate::state::{Action, Precondition, State, codec};
 use crate::testing::session::StateFixture;
 
 const CLUSTERS: [&str; 3] = ["east", "west", "north"];
@@ -245,4 +246,46 @@ fn statements_beyond_a_clusters_limit_are_ignored() {
     let result = fixture.run(&format!("state {}", statements.join(" and ")));
     assert!(result.contains(&format!("TCPRoute books/r{max} is ignored")), "{result}");
     assert_eq!(fixture.state.statements_of(&name("east")).count(), max);
+}
+
+fn failover(cluster: &str, same_region: bool) -> String {
+    let spec = format!(r#"{{"targetRefs": [@a], "sameRegion": {same_region}}}"#);
+    format!("state {cluster} FailoverPolicy books/near {spec}")
+}
+
+#[test]
+fn a_command_has_the_format_of_its_specs() {
+    for (same_region, expected) in [(false, Format::EIGHTH), (true, Format::NINTH)] {
+        let mut fixture = federation();
+        fixture.run(&failover("east", same_region));
+        let (state, cluster) = (&fixture.state, name("east"));
+        let stated = state.statements_of(&cluster).cloned().collect();
+        let change = Box::new(StatementChange { stated, ..StatementChange::default() });
+        assert_eq!(Action::ApplyStatements { cluster, change }.format(), expected);
+        let resource = state.resource(&first_key(state, "east")).expect("in force").clone();
+        let put = Box::new(Put { resource, precondition: Precondition::None, fresh_issuer: None });
+        assert_eq!(Action::TakeOver(put.clone()).format(), expected);
+        assert_eq!(Action::Override(put).format(), expected);
+    }
+}
+
+#[test]
+fn a_boundary_outlasts_another_version_and_a_rebuilt_cluster() {
+    let (mut fixture, mut compiled) = (federation(), Compilation::default());
+    let service: ServiceName = "books/a".parse().expect("a service");
+    let (open, bounded) = (failover("east", false), failover("west", true));
+    for (command, expected) in [
+        (open.as_str(), 0),
+        (bounded.as_str(), 1),
+        ("rejoin west", 1),
+        ("withdraw west FailoverPolicy books/near", 1),
+        ("withdraw east FailoverPolicy books/near", 1),
+        ("delete FailoverPolicy books/near", 0),
+    ] {
+        fixture.run(command);
+        compiled = Compilation::new(&fixture.state, &compiled);
+        let served = snapshot(&compiled, Format::CURRENT);
+        let entry = served.services.get(&service).expect("exported");
+        assert_eq!(entry.failover.boundaries.len(), expected, "{command}");
+    }
 }

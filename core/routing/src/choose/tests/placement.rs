@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use rialto_types::resource::service::Transport;
+use rialto_types::snapshot::NamesEntry;
 
 use crate::admission;
 use crate::authorize::{Call, CallerInfo, Operation};
@@ -41,6 +42,15 @@ fn zones_and_equal_weights_move_no_caller_with_affinity() {
             assert_eq!(plain.run(&call), zoned.run(&call));
         }
     }
+}
+
+#[test]
+fn zones_are_ignored_until_the_upgrade_is_finished() {
+    let mut world = with_zones("ab", "");
+    world.run("zone a gateways=a,b");
+    assert_eq!(shares(&mut world).len(), 1);
+    world.snapshot.names = Some(NamesEntry::new(parse("east"), None));
+    assert_eq!(shares(&mut world).len(), 2);
 }
 
 #[test]

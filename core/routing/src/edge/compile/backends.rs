@@ -164,6 +164,12 @@ impl Resolver<'_> {
         let port = reference.port.ok_or_else(|| not_found(NotFound::PortField))?;
         let label = name.name.parse().map_err(|_| not_found(NotFound::Service))?;
         let service = ServiceName::new(name.namespace.clone(), label);
+        let local = find_port(inputs.services.get(&service), route.kind, port);
+        // A Service that fails over stays in the table, because its open calls would end otherwise.
+        if !is_import && let Ok(found) = local {
+            let app_protocol = spoken_protocol(spoken, found.app_protocol);
+            self.local_ports.push((service.clone(), ServicePort { app_protocol, ..found.clone() }));
+        }
         if is_import || inputs.failing_over.contains(&service) {
             // The edge looks the service up in its own snapshot, which may be newer.
             if let Some(imports) = &inputs.imports
@@ -174,10 +180,7 @@ impl Resolver<'_> {
             }
             return Ok(BackendTarget::Import { service, port });
         }
-        let found = find_port(inputs.services.get(&service), route.kind, port);
-        let found = found.map_err(not_found)?;
-        let app_protocol = spoken_protocol(spoken, found.app_protocol);
-        self.local_ports.push((service.clone(), ServicePort { app_protocol, ..found.clone() }));
+        local.map_err(not_found)?;
         Ok(BackendTarget::Local { service, port })
     }
 

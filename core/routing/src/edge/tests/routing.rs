@@ -391,3 +391,12 @@ fn a_rule_for_other_requests_keeps_no_request_open() {
         assert_eq!(router.recheck_request(tcp(80, None), Http, "a", http, backend), expected);
     }
 }
+
+#[test]
+fn a_request_to_the_import_stays_open_after_a_failback() {
+    let name = service("infra/v1");
+    let backend = Destination { service: &name, port: 8080 };
+    let router = with_rules(json!([{ "backendRefs": to("v1") }]));
+    let http = HttpRequest::new("GET", "/", None, &[]);
+    assert_eq!(router.recheck_request(tcp(80, None), Http, "a", http, backend), Ok(()));
+}

@@ -168,5 +168,6 @@ fn a_service_leads_to_its_import_while_its_own_name_does() {
         let table = compiled.gateways.values().find_map(|it| it.table.as_ref()).expect("a table");
         let expected = if is_failing { name.clone() } else { name.to_local() };
         assert_eq!(table.rules[0].backends[0].target.in_view(), Some((expected, 8080)));
+        assert!(table.services.contains_key(&name), "open calls need the Service");
     }
 }
