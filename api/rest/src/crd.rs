@@ -168,7 +168,7 @@ fn constraints(kind: Kind) -> Vec<(&'static str, Value)> {
         all.extend(access_constraints());
     } else if kind == Kind::FailoverPolicy {
         all.extend([
-            ("order", json!({"maxItems": limits::CLUSTERS_MAX, "x-kubernetes-list-type": "set"})),
+            ("order", at_most(limits::CLUSTERS_MAX)),
             ("overprovisioningPercent", between(100, 1000)),
             ("weights", json!({"maxProperties": limits::ROUTE_BACKENDS_MAX})),
         ]);
