@@ -299,7 +299,7 @@ def test_the_standby_keeps_a_self_registration(fleet):
 
 @pytest.mark.slow
 def test_a_deleted_gateway_machine_returns_only_with_a_new_token(fleet):
-    (name,) = (it for it in fleet.states() if it.startswith("agent-"))
+    name = fleet.name_of(fleet.first)
     fleet.rialto("delete", "host", name)
     with pytest.raises(RuntimeError, match="last gateway machine"):
         fleet.rialto("delete", "host", fleet.name_of(fleet.second))

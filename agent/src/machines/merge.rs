@@ -3,6 +3,7 @@
 //! A service's endpoints add up. Everything else comes from the first that has it: this machine,
 //! then connected gateway machines, then lost ones, then hosts.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -32,11 +33,17 @@ pub(crate) fn add_machines(registry: &mut Registry, roster: &Roster) {
         merger
             .add_peer(&peer.report, addresses.filter(|_| peer.is_connected()).map(|it| it.gateway));
     }
-    let mut hosts = Vec::from_iter(&roster.hosts);
-    hosts.sort_by_key(|(_, it)| !it.is_connected());
-    for (name, host) in hosts {
-        for service in host.report.services.iter().filter(|(it, _)| may_serve(roster, name, it)) {
-            merger.add_hosted((name, host), service);
+    let mut hosted: BTreeMap<&ServiceName, Vec<Hosted<'_>>> = BTreeMap::new();
+    for (id, host) in &roster.hosts {
+        for (name, service) in host.report.services.iter().filter(|it| may_serve(roster, id, it.0))
+        {
+            hosted.entry(name).or_default().push((id, host, service));
+        }
+    }
+    for (name, mut hosts) in hosted {
+        sort_by_precedence(&mut hosts);
+        for (id, host, service) in hosts {
+            merger.add_hosted((id, host), (name, service));
         }
     }
     let Merger { access, is_full, .. } = merger;
@@ -44,6 +51,23 @@ pub(crate) fn add_machines(registry: &mut Registry, roster: &Roster) {
     registry.skipped.extend(is_full.then(|| {
         "services or endpoints of other machines: the fleet has the most that it may".into()
     }));
+}
+
+type Hosted<'a> = (&'a InstanceId, &'a Machine<HostReport>, &'a HostService);
+
+/// The definition of most connected hosts wins, and then the oldest host's, so that one new host
+/// with a mistake changes nothing.
+fn sort_by_precedence(hosts: &mut [Hosted<'_>]) {
+    let definition = |it: &HostService| {
+        (it.export, Vec::from_iter(it.ports.iter().map(|(port, _)| port.clone())))
+    };
+    let mut votes = BTreeMap::new();
+    for (_, host, service) in hosts.iter() {
+        *votes.entry(definition(service)).or_insert(0) += usize::from(host.is_connected());
+    }
+    hosts.sort_by_cached_key(|(_, host, service)| {
+        (Reverse(votes[&definition(service)]), host.listed_at)
+    });
 }
 
 pub(super) fn may_serve(roster: &Roster, host: &InstanceId, service: &ServiceName) -> bool {
@@ -187,6 +211,10 @@ impl Merger<'_> {
             self.registry.skipped.push(format!(
                 "the ports or `export` of {name} on host {id}, which differ elsewhere"
             ));
+        }
+        let serves = |port: &RegistryPort| endpoint.ports.contains_key(&port.number);
+        if !self.registry.services.get(name).is_some_and(|it| it.ports.iter().any(serves)) {
+            return;
         }
         self.add_proxied(name, endpoint, (Some(id), SocketAddr::new(address, host.report.port)));
     }

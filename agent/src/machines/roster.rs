@@ -48,6 +48,8 @@ pub(crate) struct Roster {
 pub(crate) struct Machine<R> {
     pub(crate) report: Arc<R>,
     pub(crate) address: Option<IpAddr>,
+    /// When this agent learned of it.
+    pub(crate) listed_at: Timestamp,
     /// `None` while it is connected.
     pub(crate) away_since: Option<Timestamp>,
     /// Whether a host's port does not accept connections from here.
@@ -173,7 +175,7 @@ fn set_members<'a, R: Default>(
     names: impl Iterator<Item = &'a InstanceId>,
     clock: Timestamp,
 ) {
-    let unseen = || Machine { away_since: Some(clock), ..Machine::default() };
+    let unseen = || Machine { listed_at: clock, away_since: Some(clock), ..Machine::default() };
     *known = names.map(|name| (name.clone(), known.remove(name).unwrap_or_else(unseen))).collect();
 }
 

@@ -95,3 +95,17 @@ fn an_older_table_does_not_bring_a_revoked_host_back() {
     }
     assert!(roster.hosts.is_empty());
 }
+
+#[test]
+fn a_new_host_with_a_mistake_does_not_redefine_a_service() {
+    let (mut roster, now) = (roster(), Instant::now());
+    let mut table = Arc::unwrap_or_clone(roster.table.clone());
+    table.hosts.insert(id("a-new"), table.hosts["web"].clone());
+    roster.handle_table(table, &id("own"), Timestamp::from_unix_ms(1));
+    for (name, number, port) in [("web", 1, 80), ("a-new", 2, 8080)] {
+        let service = json!({"ports": [[{"port": port}, 81]], "isUp": true});
+        let report = from_value(json!({"port": 9910, "services": {"shop/db": service}})).unwrap();
+        roster.hosts.get_mut(name).unwrap().handle_message([10, 0, 2, number].into(), report, now);
+    }
+    assert_eq!(endpoints(&roster, &MachineReport::default()), ["via 10.0.2.1:9910"]);
+}

@@ -166,7 +166,8 @@ pub(super) async fn check_standby(
     }
     let (name, fleets) =
         (gateway_machine_name(cluster, agent), node.gather_liveness().await.merged.fleets);
-    if host_status(&fleets, cluster, name.as_str()).state == HostState::Connected {
+    let is_listed = node.store.read().host(cluster, &name).is_some();
+    if host_status(&fleets, cluster, name.as_str()).state == HostState::Connected && is_listed {
         let text = format!("`{cluster}` has a running agent with the id `{agent}`");
         return Err(Problem::new(Code::InUse, text)
             .with_hint("give this one another `id`, or join with `--name`"));

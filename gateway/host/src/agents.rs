@@ -35,6 +35,8 @@ pub(crate) async fn attend_all(host: &HostState, names: &Names) {
 
 async fn keep_attending(host: &HostState, names: &Names, agent: SocketAddr) {
     let mut backoff = Backoff::default();
+    // A host that the agent has never accepted has no endpoints to keep, and may be one of a crowd.
+    let mut pause_max = limits::RECONNECT_BACKOFF_MAX;
     loop {
         let Err(error) = attend(host, names, agent).await else { continue };
         let reason = error
@@ -43,9 +45,10 @@ async fn keep_attending(host: &HostState, names: &Names, agent: SocketAddr) {
         if host.admin.agents.send_if_modified(|all| all.remove(&agent).is_some()) {
             tracing::warn!(%agent, reason, "disconnected from an agent");
             backoff.reset();
+            pause_max = limits::AGENT_RECONNECT_MAX;
         }
         host.admin.problem.send_replace(format!("{agent}: {reason}"));
-        tokio::time::sleep(backoff.next(rand::random()).min(limits::AGENT_RECONNECT_MAX)).await;
+        tokio::time::sleep(backoff.next(rand::random()).min(pause_max)).await;
     }
 }
 

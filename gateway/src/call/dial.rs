@@ -79,12 +79,13 @@ impl TlsDialer {
         let own = &self.machines.tls;
         if let Some((service, proxy)) = &self.proxy {
             let tls = own.connect(stream, Some(proxy)).await?;
-            let header = EndpointHeader {
+            let mut header = EndpointHeader {
                 service: service.clone(),
                 target: proxy.target,
                 tls: self.policy.clone(),
                 protocol,
             };
+            header.service.strip_local();
             return machine::request(stream, &tls, &MachineHeader::Endpoint(header))
                 .await
                 .map(|()| tls);

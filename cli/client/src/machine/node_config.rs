@@ -66,7 +66,6 @@ pub struct NodeAddresses {
 /// What a machine is in its fleet.
 #[derive(Debug, Clone, Default)]
 pub struct Membership {
-    pub is_standby: bool,
     /// Set for a host: the text of its first workloads file.
     pub workloads: Option<String>,
     /// Whether the files go into an image, whose machines each have their own name.
@@ -104,7 +103,6 @@ impl NodeAddresses {
     fn new(token: &JoinToken, address: IpAddr, takes_port: bool) -> Self {
         let dns_port = if takes_port { 53 } else { 5353 };
         let membership = Membership {
-            is_standby: token.role == JoinRole::Standby,
             workloads: (token.role == JoinRole::Host).then(|| WorkloadOptions::default().render()),
             ..Membership::default()
         };
@@ -145,7 +143,7 @@ host:
             workloads.display()
         );
     }
-    let id = if membership.is_standby { &id } else { "" };
+
     let fleet = membership
         .address
         .map(|it| format!("  fleet:\n    address: \"{it}\"\n"))

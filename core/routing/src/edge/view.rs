@@ -67,6 +67,9 @@ pub fn local_view(table: &LocalTable, edge: &EdgeTable) -> LocalTable {
     tls.client_certificate.clone_from(&edge.client_certificate);
     for service in edge.services.keys() {
         tls.ports.extend(table.tls.ports.get(service).map(|it| (service.to_local(), it.clone())));
+        if let Some(proxied) = table.fleet.proxied.get(service) {
+            Arc::make_mut(&mut view.fleet).proxied.insert(service.to_local(), proxied.clone());
+        }
         if table.zones.same_zone.contains(service) {
             Arc::make_mut(&mut view.zones).same_zone.insert(service.to_local());
         }
