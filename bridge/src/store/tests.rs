@@ -142,7 +142,8 @@ fn kept(format: &str) -> PathBuf {
 /// imports: clusters that import on demand, with requests and an expiry. Format 9: created by
 /// `9918583`; a Guardrail with `gateways`, a rule for everybody, a budget and a rollback.
 /// Format 9, undo: a change of weights that is taken back. Format 9, identity: certificates, an
-/// authorizer, tokens from a cookie, and denied direct calls.
+/// authorizer, tokens from a cookie, and denied direct calls. Format 9, fleets: a standby, hosts
+/// that join, are revoked or forgotten, zones, prices, boundaries and balancing by load.
 /// `history.json` is the history that the release reported.
 #[tokio::test]
 async fn data_from_earlier_releases_is_read_and_reencoded_identically() {
@@ -164,6 +165,7 @@ async fn data_from_earlier_releases_is_read_and_reencoded_identically() {
         ("format-9", 1, 34),
         ("format-9-undo", 1, 17),
         ("format-9-identity", 1, 7),
+        ("format-9-fleets", 1, 28),
     ];
     for (format, member, applied) in dirs {
         let dir = stored(format);
