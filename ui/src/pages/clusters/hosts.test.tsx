@@ -61,7 +61,7 @@ test('of 2,000 machines, the important ones come first and the search finds any'
     [...many, host('web-lost', 'Unreachable'), host('zeta'), host('other', 'Stopped', 'east')],
     'read',
   );
-  screen.getByText(/^1 unreachable, \S+ connected$/);
+  screen.getByText(/^1 unreachable, 1.999 connected$/);
   expect(names().slice(0, 3)).toEqual(['zeta', 'web-lost', 'web-0']);
   fireEvent.click(screen.getByText('Next'));
   screen.getByText('Page 2 of 100');
