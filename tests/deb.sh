@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Tests the Debian package in a minimal container with systemd and without a network. The container
 # runs a control plane node and joins a cluster, fetches a page from itself by its federated name,
-# upgrades, recovers, restores a backup, leaves the cluster and purges the package. Needs root,
-# debootstrap and systemd-nspawn.
+# upgrades, recovers, restores a backup, leaves the cluster, joins a fleet as a host, and purges
+# the package. Needs root, debootstrap and systemd-nspawn.
 #
 #   tests/deb.sh FILE.deb [DIRECTORY]     DIRECTORY caches the container's base system
 set -euo pipefail
@@ -41,6 +41,7 @@ ip route add default via 192.0.2.1
 apt-get install -qy /srv/rialto.deb
 
 printf 'data: /var/lib/rialto/bridge\nadminTokenFile: /var/lib/rialto/admin.token\n' >/etc/rialto/bridge.yaml
+echo 'listen: 192.0.2.2:7600' >>/etc/rialto/bridge.yaml
 systemctl enable --now rialto-bridge
 ready() { curl -s --retry 50 --retry-delay 1 --retry-all-errors --fail http://127.0.0.1:7602/readyz; }
 ready
@@ -130,7 +131,42 @@ rialto leave --yes
 if resolvectl query hello.pages.svc.clusterset.local; then exit 1; fi
 [ -z "$(ip route show table local 246.0.0.0/16)" ]
 [ "$(ls /etc/rialto)" = "$(printf 'bridge.yaml\nfleet.yaml')" ]
+
+# The same unit runs a host proxy. The fleet's gateway machine is the other end of the link.
+ip netns add gateway
+ip link set other netns gateway
+ip -n gateway -batch - <<'LINK'
+link set lo up
+link set other up
+address add 192.0.2.3/24 dev other
+LINK
+sed 's/east/west/' /usr/share/doc/rialto/examples/cluster.yaml | rialto apply -f -
+rialto join token --cluster west >/srv/join.token
+systemd-run --quiet --unit=gateway --working-directory=/srv \
+  nsenter --net=/run/netns/gateway rialto node --token-file join.token
+nsenter --net=/run/netns/gateway \
+  curl -s --retry 50 --retry-delay 1 --retry-all-errors --fail http://127.0.0.1:9903/readyz
+systemd-run --quiet --unit=hosted python3 -m http.server 8001 --bind 127.0.0.1 -d /srv/page
+rialto join token --cluster west --hosts --identity pages/client --service pages/hosted |
+  rialto join machine --token-file - --yes --caller root=pages/client --export pages/hosted:8001/http
+hosted=http://hosted.pages.svc.clusterset.local:8001/
+[ "$(curl -s --retry 50 --retry-delay 1 --retry-all-errors --fail $hosted)" = "a page by its name" ]
+rialto apply --wait -f - <<'POLICY'
+apiVersion: rialto.dev/v1alpha1
+kind: AccessPolicy
+metadata: {namespace: pages, name: hosted}
+spec:
+  targetRefs: [{group: multicluster.x-k8s.io, kind: ServiceImport, name: hosted}]
+  action: ALLOW
+  rules: [{from: [{identities: ["spiffe://west.rialto/ns/pages/sa/client"]}]}]
+POLICY
+systemctl reload rialto-node
+status_for() { setpriv --reuid "$1" curl -sS -o /dev/null -w '%{http_code}' $hosted; }
+[ "$(status_for root) $(status_for nobody)" = "200 403" ]
+rialto leave --yes
+if [ -e /var/lib/rialto/host ]; then exit 1; fi
+
 apt-get purge -qy rialto
 if [ -e /etc/rialto ] || [ -e /var/lib/rialto ]; then exit 1; fi
 INSIDE
-echo "passed: install, join, call, upgrade, recover, restore, leave and purge"
+echo "passed: install, join, call, upgrade, recover, restore, leave, host and purge"
