@@ -459,23 +459,34 @@ spec:
           spec:
             description: How traffic is divided between clusters, and the order in which it fails over.
             properties:
-              order:
-                description: >-
-                  Preference among the other clusters; clusters not named come after, as equals.
-                  The local cluster always comes first unless it is named.
+              only:
+                description: The only clusters that may serve or relay the calls, even if none of them can.
                 items:
                   description: "A cluster or VM fleet of the federation (KEP-2149's cluster id: one RFC 1123 label)."
                   pattern: ^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$
                   type: string
-                maxItems: 1000
+                minItems: 1
+                nullable: true
                 type: array
+              order:
+                description: >-
+                  Preference among the other clusters; clusters not named come after, as equals.
+                  The local cluster always comes first unless it is named. `Cheapest` orders them
+                  by `egressPrices`.
+                maxItems: 1000
                 x-kubernetes-list-type: set
+                x-kubernetes-preserve-unknown-fields: true
               overprovisioningPercent:
                 description: "Traffic spills to the next cluster when healthy/total x factor falls below 100 %: Envoy's overprovisioning factor, in percent. Default 140: spill starts below 72 % healthy."
                 format: int64
                 maximum: 1000
                 minimum: 100
                 type: integer
+              sameRegion:
+                description: >-
+                  Calls never leave their caller's region. A cluster without a region is one of
+                  its own.
+                type: boolean
               targetRefs:
                 items:
                   description: The service that a policy applies to.
@@ -658,6 +669,7 @@ spec:
                     - LeastRequest
                     - PeakEwma
                     - ConsistentHash
+                    - BackendUtilization
                     type: string
                   cookie:
                     description: "With `algorithm: ConsistentHash`, the cookie to hash."
@@ -676,6 +688,20 @@ spec:
                       The time over which a new endpoint ramps up to its full share; no ramp by
                       default.
                     pattern: ^([0-9]+(ms|s|m|h))+$
+                    type: string
+                  spilloverPercent:
+                    description: "With `algorithm: BackendUtilization`, the mean utilization above which a cluster's requests spill over to other clusters; 80 by default."
+                    format: int64
+                    maximum: 4294967295
+                    minimum: 0
+                    nullable: true
+                    type: integer
+                  zones:
+                    description: "Whether calls stay in their zone. By default the Service's `trafficDistribution` decides; without one, it is `Balanced` for `algorithm: Random` over TCP, and otherwise `Ignore`."
+                    enum:
+                    - Balanced
+                    - Strict
+                    - Ignore
                     type: string
                 type: object
               breaker:
@@ -1198,6 +1224,336 @@ spec:
             required:
             - targetRefs
             type: object
+          status:
+            default:
+              observedGeneration: -1
+            description: What the control plane made of the object. The cluster's agent writes it.
+            properties:
+              conditions:
+                items:
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      type: integer
+                    reason:
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      type: string
+                  required:
+                  - type
+                  - status
+                  - reason
+                  - message
+                  - lastTransitionTime
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              observedGeneration:
+                default: -1
+                format: int64
+                type: integer
+            type: object
+        required:
+        - spec
+        type: object
+    served: true
+    storage: true
+    subresources:
+      status: {}
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  annotations:
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    helm.sh/resource-policy: keep
+    kustomize.toolkit.fluxcd.io/prune: disabled
+  name: servicealiases.rialto.dev
+spec:
+  group: rialto.dev
+  names:
+    categories:
+    - rialto-names
+    kind: ServiceAlias
+    listKind: ServiceAliasList
+    plural: servicealiases
+    shortNames:
+    - rsa
+    singular: servicealias
+  scope: Cluster
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .spec.service
+      name: Service
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].reason
+      name: Reason
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].message
+      name: Message
+      priority: 1
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: Gives a service more host names, so that callers need no change.
+        properties:
+          apiVersion:
+            type: string
+          kind:
+            type: string
+          metadata:
+            properties:
+              name:
+                pattern: ^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$
+                type: string
+            type: object
+          spec:
+            description: Gives a service more host names, so that callers need no change.
+            properties:
+              clusterLocal:
+                description: >-
+                  Makes `NAME.NAMESPACE.svc.cluster.local` reach other clusters while the
+                  caller's cluster has no ready endpoint.
+                type: boolean
+              clusters:
+                description: The clusters whose callers get these names; without the field, all clusters.
+                items:
+                  description: "A cluster or VM fleet of the federation (KEP-2149's cluster id: one RFC 1123 label)."
+                  pattern: ^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$
+                  type: string
+                minItems: 1
+                nullable: true
+                type: array
+              hostnames:
+                description: Names that resolve to the service's virtual IP. Each belongs to one object.
+                items:
+                  description: >-
+                    A fully qualified DNS name, such as `payments.internal.example.com`. It is
+                    stored in lower case and without a trailing dot.
+                  type: string
+                maxItems: 16
+                type: array
+              service:
+                description: The exported service, as `NAMESPACE/NAME`.
+                pattern: ^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?/[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$
+                type: string
+            required:
+            - service
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
+            x-kubernetes-validations:
+            - message: "gives no name; add hostnames, or set clusterLocal: true"
+              rule: >-
+                (has(self.hostnames) && size(self.hostnames) > 0) || (has(self.clusterLocal) &&
+                self.clusterLocal)
+          status:
+            default:
+              observedGeneration: -1
+            description: What the control plane made of the object. The cluster's agent writes it.
+            properties:
+              conditions:
+                items:
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      type: integer
+                    reason:
+                      type: string
+                    status:
+                      enum:
+                      - "True"
+                      - "False"
+                      - Unknown
+                      type: string
+                    type:
+                      type: string
+                  required:
+                  - type
+                  - status
+                  - reason
+                  - message
+                  - lastTransitionTime
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              observedGeneration:
+                default: -1
+                format: int64
+                type: integer
+            type: object
+        required:
+        - spec
+        type: object
+    served: true
+    storage: true
+    subresources:
+      status: {}
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  annotations:
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    helm.sh/resource-policy: keep
+    kustomize.toolkit.fluxcd.io/prune: disabled
+  name: externalservices.rialto.dev
+spec:
+  group: rialto.dev
+  names:
+    categories:
+    - rialto-names
+    kind: ExternalService
+    listKind: ExternalServiceList
+    plural: externalservices
+    shortNames:
+    - res
+    singular: externalservice
+  scope: Cluster
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .spec.service
+      name: Service
+      type: string
+    - jsonPath: .spec.host
+      name: Host
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].reason
+      name: Reason
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].message
+      name: Message
+      priority: 1
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1alpha1
+    schema:
+      openAPIV3Schema:
+        description: >-
+          A server outside the federation, reached under its own name through the
+          clusters that can reach it.
+        properties:
+          apiVersion:
+            type: string
+          kind:
+            type: string
+          metadata:
+            properties:
+              name:
+                pattern: ^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$
+                type: string
+            type: object
+          spec:
+            description: >-
+              A server outside the federation, reached under its own name through the
+              clusters that can reach it.
+            properties:
+              addresses:
+                description: The server's addresses. Without the field, each egress cluster resolves `host`.
+                items:
+                  type: string
+                type: array
+              check:
+                description: The health check of an external service.
+                enum:
+                - tcp
+                - none
+                type: string
+              clusters:
+                description: The egress clusters, whose gateways connect to the server.
+                items:
+                  description: "A cluster or VM fleet of the federation (KEP-2149's cluster id: one RFC 1123 label)."
+                  pattern: ^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$
+                  type: string
+                minItems: 1
+                nullable: true
+                type: array
+              host:
+                description: The server's own name, which callers keep using.
+                type: string
+              nameServers:
+                description: >-
+                  The DNS servers that resolve `host`, on port 53; by default the agent's own
+                  resolvers.
+                items:
+                  type: string
+                type: array
+              ports:
+                items:
+                  description: One port of a service, as clients dial it.
+                  properties:
+                    appProtocol:
+                      description: How a port's traffic is treated.
+                      enum:
+                      - tcp
+                      - http
+                      - http2
+                      - auto
+                      - detect
+                      - udp
+                      type: string
+                    name:
+                      description: Required where a service has more than one port.
+                      nullable: true
+                      pattern: ^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$
+                      type: string
+                    port:
+                      description: The number that clients dial, 1 to 65535.
+                      format: int64
+                      maximum: 65535
+                      minimum: 0
+                      type: integer
+                  required:
+                  - port
+                  type: object
+                  x-kubernetes-preserve-unknown-fields: true
+                maxItems: 64
+                minItems: 1
+                type: array
+              service:
+                description: >-
+                  The service that this object creates, as `NAMESPACE/NAME`. Policies and routes
+                  name it.
+                pattern: ^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?/[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$
+                type: string
+            required:
+            - service
+            - host
+            - ports
+            - clusters
+            type: object
+            x-kubernetes-preserve-unknown-fields: true
           status:
             default:
               observedGeneration: -1
