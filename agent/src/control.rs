@@ -171,7 +171,8 @@ impl RunningAgent {
             local_rules: edges.local_rules,
         };
         let inputs = (&outputs, &findings, &component_findings);
-        let roster = fleet::start_machines(&mut tasks, config, &joined, &control, inputs);
+        let roster =
+            fleet::start_machines(&mut tasks, config, &joined, &control, inputs, &edges.connected);
         start_link(&mut tasks, config, &joined, &outputs, findings, &control);
         let inputs = (&*control, &outputs, listeners.registration.take());
         let fleet = fleet::start(&mut tasks, config, &joined, &metrics, &cluster_findings, inputs)?;

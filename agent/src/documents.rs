@@ -299,7 +299,7 @@ impl EventLoop {
             tls: self.own_tls.clone(),
             table: Some(self.inputs.roster.borrow().table.clone()),
             gateways,
-            findings: Vec::new(),
+            ..MachineReport::default()
         }))
     }
 

@@ -208,6 +208,8 @@ impl Worker {
             | PoolEvent::DeadPorts { peer, .. }
             | PoolEvent::Draining { peer }
                 if peer.edge.is_some() => {}
+            PoolEvent::Summary { peer, .. } | PoolEvent::DeadPorts { peer, .. }
+                if self.is_unlisted(&peer) => {}
             PoolEvent::Borrowed { peer } => self.handle_connected(&peer),
             PoolEvent::BorrowedLost { peer } => self.handle_disconnected(&peer),
             PoolEvent::Up { peer, connection, dialled, format } => {
@@ -252,6 +254,13 @@ impl Worker {
             }
         }
         shared.health.dispatch_notices();
+    }
+
+    /// A gateway that was removed from its cluster can still dial, but does not speak for it.
+    fn is_unlisted(&self, peer: &PeerId) -> bool {
+        let tables = self.shared.tables.current();
+        let listed = tables.snapshot.clusters.get(&peer.cluster).map_or(&[][..], |it| &it.gateways);
+        !listed.is_empty() && listed.iter().all(|it| it.id != peer.gateway)
     }
 
     fn handle_connected(&self, peer: &PeerId) {

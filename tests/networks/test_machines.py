@@ -280,6 +280,18 @@ def test_a_kept_http_connection_through_a_lost_machine_is_reset(fleet):
 
 
 @pytest.mark.slow
+def test_a_gateway_that_cannot_reach_a_host_calls_through_the_other(fleet):
+    _, standby = fleet.active_and_standby()
+    rule = f"type filter hook input priority 0; ip saddr {standby.address} tcp dport 9910 drop;"
+    fleet.echo.shell("nft -f -", f"table ip closed {{\nchain input {{ {rule} }}\n}}\n")
+    try:
+        fleet.wait_for_finding(f"cannot be reached from {standby.name}")
+        standby.wait_until_served("echo", 8080, fleet.echo)
+    finally:
+        fleet.echo.shell("nft delete table ip closed")
+
+
+@pytest.mark.slow
 def test_the_standby_keeps_a_self_registration(fleet):
     active, standby = fleet.active_and_standby()
     fleet.db.serve(8081, fleet.db.address)
@@ -305,6 +317,8 @@ def test_a_deleted_gateway_machine_returns_only_with_a_new_token(fleet):
         fleet.rialto("delete", "host", fleet.name_of(fleet.second))
     wait_for("the withdrawal", lambda: "first" not in fleet.rialto("get", "services"))
     assert name not in fleet.states()
+    for _ in range(40):
+        assert fleet.east.get(f"{host_of('db')}:8080") == "db"
     token = fleet.rialto("join", "token", "--cluster", "west", "--standby")
     fleet.first.file("join.token").write_text(token)
     fleet.east.wait_until_served("first", 80, fleet.first)

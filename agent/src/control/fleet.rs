@@ -22,6 +22,7 @@ use crate::discovery::source::SourceWatcher;
 use crate::discovery::state::DiscoveryState;
 use crate::discovery::store::StateFile;
 use crate::documents::Outputs;
+use crate::edge::ConnectedEdges;
 use crate::feed::ComponentFindings;
 use crate::kubernetes::import::SnapshotForwarder;
 use crate::limits;
@@ -133,6 +134,7 @@ pub(super) fn start_machines(
         &FindingSources,
         &watch::Sender<ComponentFindings>,
     ),
+    edges: &watch::Sender<ConnectedEdges>,
 ) -> watch::Receiver<Roster> {
     if joined.in_cluster.is_none() {
         let file = StateFile::new(&config.data_folder, ROSTER_FILE);
@@ -151,6 +153,7 @@ pub(super) fn start_machines(
             findings: findings.clone(),
             snapshot: admin.snapshot.subscribe(),
             link: admin.link.clone(),
+            edges: edges.clone(),
             external: admin.external_specs.clone(),
         };
         spawn(tasks, "the contact with other machines", machines.run());

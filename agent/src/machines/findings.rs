@@ -43,10 +43,10 @@ pub(super) fn collect(roster: &Roster, own: &MachineReport) -> Vec<Finding> {
     counts.into_iter().flatten().chain(grouped).collect()
 }
 
-fn list<'a>(names: impl ExactSizeIterator<Item = &'a InstanceId>) -> String {
+fn list(names: impl ExactSizeIterator<Item = impl ToString>) -> String {
     let more = names.len().saturating_sub(limits::MACHINES_NAMED_MAX);
     let named =
-        Vec::from_iter(names.take(limits::MACHINES_NAMED_MAX).map(InstanceId::as_str)).join(", ");
+        Vec::from_iter(names.take(limits::MACHINES_NAMED_MAX).map(|it| it.to_string())).join(", ");
     if more > 0 { format!("{named} and {more} more") } else { named }
 }
 
@@ -54,11 +54,18 @@ fn of_peer(peer: &Machine<MachineReport>, own: &MachineReport) -> Vec<Finding> {
     let warning =
         |text: String, fix| Finding::new(MACHINES, FindingLevel::Warning, text).with_fix(fix);
     if !peer.is_connected() {
-        let text = "its agent is unreachable; what only that machine listed stays in service";
-        return vec![warning(
-            text.into(),
-            "start it and open its `fleet.agentPort`, or `rialto delete host NAME`",
-        )];
+        let MachineReport { services, callers, tls, .. } = &*peer.report;
+        let policies = tls.ports.keys().map(|it| format!("the BackendTLSPolicy of {it}"));
+        let listed = policies
+            .chain(services.keys().map(|it| it.to_string()))
+            .chain(callers.keys().map(|it| format!("caller {it}")));
+        let text = match list(Vec::from_iter(listed).iter()) {
+            listed if listed.is_empty() => "its agent is unreachable".into(),
+            listed => format!("its agent is unreachable, and only that machine lists {listed}"),
+        };
+        let fix = "start it and open its `fleet.agentPort`; or copy what only it lists, and run \
+                   `rialto delete host NAME`";
+        return vec![warning(text, fix)];
     }
     let other = &peer.report;
     let is_new = |it: &&Finding| it.level != FindingLevel::Good && !own.findings.contains(it);
@@ -85,6 +92,18 @@ fn of_peer(peer: &Machine<MachineReport>, own: &MachineReport) -> Vec<Finding> {
         warning(
             format!("it defines the {it} otherwise than the active agent"),
             "make the machines' registries agree",
+        )
+    }));
+    let unpaired = other
+        .tls
+        .ports
+        .keys()
+        .chain(own.tls.ports.keys())
+        .find(|it| other.tls.ports.contains_key(*it) != own.tls.ports.contains_key(*it));
+    all.extend(unpaired.map(|it| {
+        warning(
+            format!("only one machine has the BackendTLSPolicy of {it}"),
+            "copy it to each machine's `backendTls.objects`, so that it outlives that one",
         )
     }));
     let datagrams = loopback_udp(other, own).or_else(|| loopback_udp(own, other));
@@ -133,17 +152,24 @@ fn of_host(roster: &Roster, name: &InstanceId, host: &Machine<HostReport>) -> Ve
             "empty the copy's data directory; build images with `join machine --at-boot`",
         )
     }));
-    all.extend(host.is_blocked.then(|| {
-        failure(
-            format!("its port {port} cannot be reached, so its services get no calls"),
-            "open it for the gateway machines",
-        )
-    }));
+    let others = roster
+        .peers
+        .iter()
+        .filter(|(_, it)| it.is_connected() && it.report.unreached.contains(name));
+    let own = host.is_blocked.then_some("the active agent's machine");
+    let cut_off = Vec::from_iter(others.map(|(it, _)| it.as_str()).chain(own));
+    if !cut_off.is_empty() && !services.is_empty() {
+        let text = format!("its services cannot be reached from {}", cut_off.join(", "));
+        let is_lost = host.is_blocked && roster.detour_to(name).is_none();
+        let level = if is_lost { FindingLevel::Failed } else { FindingLevel::Warning };
+        let fix = format!("open its port {port}, and `fleet.agentPort` of each gateway machine");
+        all.push(Finding::new(HOSTS, level, text).with_fix(fix));
+    }
     for (service, state) in services {
         if !may_serve(roster, name, service) {
             all.push(failure(
                 format!("its token does not allow the service {service}"),
-                "join with a token that has this `--service`",
+                "`rialto leave`, and join with a token that has this `--service`",
             ));
         } else if let Some((_, target)) = state.ports.first().filter(|_| !state.is_up) {
             all.push(warning(

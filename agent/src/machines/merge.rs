@@ -43,7 +43,8 @@ pub(crate) fn add_machines(registry: &mut Registry, roster: &Roster) {
     for (name, mut hosts) in hosted {
         sort_by_precedence(&mut hosts);
         for (id, host, service) in hosts {
-            merger.add_hosted((id, host), (name, service));
+            let detour = roster.detour_to(id).filter(|_| host.is_blocked);
+            merger.add_hosted((id, host), (name, service), detour);
         }
     }
     let Merger { access, is_full, .. } = merger;
@@ -166,6 +167,7 @@ impl Merger<'_> {
         &mut self,
         (id, host): (&InstanceId, &Machine<HostReport>),
         (name, service): (&ServiceName, &HostService),
+        detour: Option<SocketAddr>,
     ) {
         let ports =
             service.ports.iter().filter(|(it, _)| it.app_protocol.transport() == Transport::Tcp);
@@ -193,11 +195,11 @@ impl Merger<'_> {
             return;
         };
         let endpoint = RegistryEndpoint {
-            address: Ipv4Addr::LOCALHOST.into(),
+            address: if detour.is_some() { address } else { Ipv4Addr::LOCALHOST.into() },
             hostname: None,
             ports: ports.map(|it| (it.number, it.target)).collect(),
             udp_ports: BTreeMap::new(),
-            is_down: !service.is_up || host.is_blocked,
+            is_down: !service.is_up || (host.is_blocked && detour.is_none()),
             zone: host.report.zone.clone(),
             weight: None,
         };
@@ -216,7 +218,8 @@ impl Merger<'_> {
         if !self.registry.services.get(name).is_some_and(|it| it.ports.iter().any(serves)) {
             return;
         }
-        self.add_proxied(name, endpoint, (Some(id), SocketAddr::new(address, host.report.port)));
+        let direct = (Some(id), SocketAddr::new(address, host.report.port));
+        self.add_proxied(name, endpoint, detour.map_or(direct, |gateway| (None, gateway)));
     }
 
     fn define(&mut self, name: &ServiceName, service: impl FnOnce() -> RegistryService) {
@@ -239,11 +242,9 @@ impl Merger<'_> {
         endpoint: RegistryEndpoint,
         (host, address): (Option<&InstanceId>, SocketAddr),
     ) {
-        let listed = RegistryEndpoint {
-            address: address.ip(),
-            udp_ports: BTreeMap::new(),
-            ..endpoint.clone()
-        };
+        let machine = if endpoint.address.is_loopback() { address.ip() } else { endpoint.address };
+        let listed =
+            RegistryEndpoint { address: machine, udp_ports: BTreeMap::new(), ..endpoint.clone() };
         if listed.ports.is_empty() || !self.add_endpoint(name, listed) {
             return;
         }
@@ -257,7 +258,7 @@ impl Merger<'_> {
                 .proxied
                 .entry(name.clone())
                 .or_default()
-                .insert(SocketAddr::new(address.ip(), port), proxy);
+                .insert(SocketAddr::new(machine, port), proxy);
         }
     }
 

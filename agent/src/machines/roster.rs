@@ -1,14 +1,14 @@
 //! What one agent knows of its fleet's other machines. It survives restarts. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Instant;
 
 use rialto_types::backend_tls::TlsTable;
 use rialto_types::finding::Finding;
 use rialto_types::fleet::{FleetTable, HostReport, Sightings};
-use rialto_types::id::{InstanceId, Namespace, ServiceName, Timestamp};
+use rialto_types::id::{GatewayName, InstanceId, Namespace, ServiceName, Timestamp};
 use rialto_types::local::LocalCaller;
 use rialto_types::resource::cluster::GatewayAddress;
 use rialto_types::resource::host::{HostState, HostStatus, MachineAddresses};
@@ -29,6 +29,10 @@ pub(crate) struct MachineReport {
     /// Brings revocations to an agent that is cut off from the control plane.
     pub(crate) table: Option<Arc<FleetTable>>,
     pub(crate) findings: Vec<Finding>,
+    /// The hosts that its gateways cannot call directly.
+    pub(crate) unreached: BTreeSet<InstanceId>,
+    /// The Gateways that have an edge there.
+    pub(crate) edges: BTreeSet<GatewayName>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -143,6 +147,20 @@ impl Roster {
             }
         }
         is_changed
+    }
+
+    pub(crate) fn unreached_hosts(&self) -> BTreeSet<InstanceId> {
+        let unreached = self.hosts.iter().filter(|(_, it)| it.is_blocked || !it.is_connected());
+        unreached.map(|(name, _)| name.clone()).collect()
+    }
+
+    /// The gateway of another machine that can call the host.
+    pub(crate) fn detour_to(&self, host: &InstanceId) -> Option<SocketAddr> {
+        let (name, _) = self
+            .peers
+            .iter()
+            .find(|(_, it)| it.is_connected() && !it.report.unreached.contains(host))?;
+        Some(self.table.gateway_machines.get(name)?.as_ref()?.gateway)
     }
 
     pub(crate) fn sightings(&self, own: &InstanceId, trust: String) -> Sightings {

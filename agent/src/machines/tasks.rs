@@ -1,6 +1,8 @@
 //! Keeps the roster current: polls the control plane, follows the other agents, and opens the port.
 
+use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -9,7 +11,7 @@ use rialto_control::state::hosts::gateway_machine_name;
 use rialto_types::error::{Code, Problem};
 use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::fleet::{FleetPoll, FleetTable};
-use rialto_types::id::{InstanceId, Role};
+use rialto_types::id::{GatewayName, InstanceId, Role};
 use rialto_types::resource::cluster::trust_domain;
 use rialto_types::resource::host::MachineAddresses;
 use rialto_types::snapshot::Snapshot;
@@ -30,6 +32,7 @@ use super::roster::{MachineReport, Roster};
 use super::server::FleetService;
 use crate::config::FleetConfig;
 use crate::discovery::store::StateFile;
+use crate::edge::ConnectedEdges;
 use crate::events::send_if_changed;
 use crate::external::ExternalSpecs;
 use crate::feed::ComponentFindings;
@@ -41,6 +44,8 @@ pub(crate) const ROSTER_FILE: &str = "machines";
 /// Keys of [`ComponentFindings`]: about the other machines, and about this one's port.
 const OTHERS: u64 = 0;
 const OWN_PORT: u64 = 1;
+/// Keys of [`ConnectedEdges`]; those of local streams are random.
+const PEER_EDGE_KEYS: Range<u64> = 0..1 << 16;
 /// Only the default route leads there (RFC 5737). Nothing is sent.
 const ELSEWHERE: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)), 9);
 
@@ -55,6 +60,7 @@ pub(crate) struct MachineTasks {
     pub(crate) own_findings: FindingSources,
     pub(crate) findings: watch::Sender<ComponentFindings>,
     pub(crate) snapshot: watch::Receiver<Option<Arc<Snapshot>>>,
+    pub(crate) edges: watch::Sender<ConnectedEdges>,
     pub(crate) link: watch::Sender<LinkStatus>,
     pub(crate) external: watch::Sender<ExternalSpecs>,
 }
@@ -253,10 +259,12 @@ impl MachineTasks {
             let mut findings = sources.merge_latest();
             findings.retain(|it| !others.contains(it));
             findings.extend(self.service.bridges.identity().findings(identity::now()));
+            let unreached = self.service.roster.borrow().unreached_hosts();
+            let edges = self.exchange_edges();
             let report = own
                 .borrow_and_update()
                 .as_deref()
-                .map(|it| Arc::new(MachineReport { findings, ..it.clone() }));
+                .map(|it| Arc::new(MachineReport { findings, unreached, edges, ..it.clone() }));
             send_if_changed(&self.service.shared, report.clone());
             let roster = &self.service.roster;
             roster.send_if_modified(|it| {
@@ -268,6 +276,24 @@ impl MachineTasks {
                 return;
             }
         }
+    }
+
+    /// Counts the other machines' edges as connected, and returns the Gateways of this one's.
+    fn exchange_edges(&self) -> BTreeSet<GatewayName> {
+        let roster = self.service.roster.borrow();
+        let others = roster
+            .peers
+            .values()
+            .filter(|it| it.is_connected())
+            .flat_map(|it| it.report.edges.iter().cloned());
+        let mut own = BTreeSet::new();
+        self.edges.send_if_modified(|all| {
+            let mut next = all.clone().split_off(&PEER_EDGE_KEYS.end);
+            own.extend(next.values().cloned());
+            next.extend(PEER_EDGE_KEYS.zip(others));
+            std::mem::replace(all, next) != *all
+        });
+        own
     }
 
     fn set_findings(&self, key: u64, findings: Vec<Finding>) {

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::time::Instant;
 
 use rialto_control::join;
+use rialto_control::liveness::SubscriberKey;
 use rialto_control::liveness::fleets::{FleetReport, host_status};
 use rialto_control::state::command::Action;
 use rialto_control::state::hosts::{gateway_machine_name, host_name};
@@ -12,7 +13,7 @@ use rialto_types::error::{Code, Problem};
 use rialto_types::fleet::{FleetPoll, FleetTable};
 use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, InstanceId};
-use rialto_types::object::{Key, Spec};
+use rialto_types::object::{Key, Resource, Spec};
 use rialto_types::resource::cluster::JoinTokenSpec;
 use rialto_types::resource::host::{HostSpec, HostState, MachineAddresses};
 use rialto_types::token::FleetContacts;
@@ -211,4 +212,17 @@ pub(super) async fn revocation_warnings(node: &Node, key: &Key) -> Vec<String> {
         format!("the gateway on {name} admits it until that machine's agent is back")
     })
     .collect()
+}
+
+/// Nobody misses the components of a deleted gateway machine that have its agent's id.
+pub(super) async fn forget_components(node: &Node, machine: &Resource) {
+    let Spec::Host(HostSpec { cluster, grant: None, .. }) = &machine.spec else { return };
+    let liveness = node.gather_liveness().await.merged;
+    for part in liveness.subscribers_of(cluster) {
+        if gateway_machine_name(cluster, &part.id).as_str() == machine.metadata.name.as_str() {
+            let key =
+                SubscriberKey { cluster: cluster.clone(), role: part.role, id: part.id.clone() };
+            node.liveness.lock().subscriber_left(key, Instant::now());
+        }
+    }
 }

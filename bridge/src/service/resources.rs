@@ -169,8 +169,18 @@ impl ResourceApi for ResourceService {
         let checked = self.node.check_change(&context.user, &key, None)?;
         let precondition = combine_preconditions(&key, precondition, checked)?;
         let warnings = super::fleet::revocation_warnings(&self.node, &key).await;
+        let removed = self
+            .node
+            .store
+            .read()
+            .resource(&key)
+            .filter(|_| key.kind == Kind::Host && !context.dry_run)
+            .cloned();
         let mut written = write(&self.node, Action::Delete { key, precondition }, context).await?;
         written.warnings.extend(warnings);
+        if let Some(machine) = removed {
+            super::fleet::forget_components(&self.node, &machine).await;
+        }
         Ok(written)
     }
 

@@ -45,7 +45,7 @@ async fn proxy(
     host.admin.count("inbound", "ok");
     let files = host.config.client_certificate.clone();
     let files = files.map(|it| CertificateFiles { chain: it.certificate_file, key: it.key_file });
-    host.tls.serve_endpoint(&host.scratch, (&mut stream, &tls), &header, &files).await
+    host.tls.serve_endpoint(&host.scratch, (&mut stream, &tls), (&header, None), &files).await
 }
 
 fn authorize(

@@ -73,7 +73,7 @@ fn open(address: SocketAddr) -> io::Result<Arc<TcpListener>> {
 }
 
 fn finding(address: SocketAddr, error: &io::Error) -> Finding {
-    let text = format!("calls to {address} fail, because the proxy cannot listen there: {error}");
+    let text = format!("calls to {address} fail or reach a local server: {error}");
     let fix = match error.kind() == io::ErrorKind::AddrInUse {
         true => "make the server on that port listen on 127.0.0.1, and not on all addresses",
         false => "give the proxy CAP_NET_BIND_SERVICE, and check its limit on open files",

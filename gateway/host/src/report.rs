@@ -21,8 +21,12 @@ pub(crate) async fn refresh(host: &HostState) {
         return;
     };
     let unreadable = read.map(|it| host.workloads.replace(it)).err().map(|error| {
-        Finding::new("workloads", FindingLevel::Failed, format!("{error:#}"))
-            .with_fix("correct it; its last good version stays in use")
+        Finding::new("workloads", FindingLevel::Failed, format!("{error:#}")).with_fix(
+            match *host.workloads.borrow() == Workloads::default() {
+                true => "correct it; the host has no callers or services meanwhile",
+                false => "correct it; its last good version stays in use until a restart",
+            },
+        )
     });
     host.gateways.recheck_callers(&host.workloads.borrow());
     let mut services = host.workloads.borrow().services.clone();
@@ -64,7 +68,7 @@ fn findings(host: &HostState) -> Vec<Finding> {
     all.extend(workloads.callers.values().find(is_forbidden).map(|it| {
         let text = format!("its token does not allow the identity {}/{}", it.namespace, it.account);
         Finding::new("callers", FindingLevel::Failed, text)
-            .with_fix("correct `callers`, or join with a token that has this `--identity`")
+            .with_fix("correct `callers`, or leave and join with a token for this `--identity`")
     }));
     let failure = &mut *host.last_failure.borrow_mut();
     failure.take_if(|(at, _)| at.elapsed() > limits::FAILURE_FINDING_TIME);

@@ -100,17 +100,24 @@ impl MachineTls {
         Box::pin(timeout(limits::CONNECT_TIMEOUT, accepting)).await?
     }
 
-    /// Connects a gateway to an endpoint on this machine, once the header has been authorized.
+    /// Connects a gateway to an endpoint on this machine, or on a `host` that the gateway cannot
+    /// reach. The header must have been authorized.
     pub async fn serve_endpoint(
         &self,
         scratch: &ScratchBuffer,
         (stream, tls): (&mut TcpStream, &SocketTls),
-        header: &EndpointHeader,
+        (header, host): (&EndpointHeader, Option<&EndpointProxy>),
         certificate: &Option<CertificateFiles>,
     ) -> io::Result<()> {
         let dialing = async {
-            let endpoint = TcpStream::connect(header.target).await?;
+            let endpoint = TcpStream::connect(host.map_or(header.target, |it| it.address)).await?;
             configure(&endpoint);
+            if let Some(proxy) = host {
+                let tls = self.connect(&endpoint, host).await?;
+                let onward = EndpointHeader { target: proxy.target, ..header.clone() };
+                request(&endpoint, &tls, &MachineHeader::Endpoint(onward)).await?;
+                return Ok((endpoint, Some(Box::new(tls))));
+            }
             let Some(policy) = &header.tls else { return Ok((endpoint, None)) };
             let prepared =
                 self.endpoints.prepare(policy, certificate, alpn_offer(header.protocol)).await?;

@@ -35,11 +35,15 @@ impl Worker {
         match header {
             MachineHeader::Endpoint(header) => {
                 let verdict = machine::verify_gateway(&self.identity.id(), &peer).and_then(|()| {
-                    machine::verify_loopback_endpoint(&tables.local, &header.service, header.target)
+                    machine::verify_endpoint(&tables.local, &header.service, header.target)
                 });
-                if let Err(refusal) = verdict {
-                    return self.refuse_machine(&client, &tls, refusal).await;
-                }
+                let proxy = match verdict {
+                    Ok(proxy) => proxy,
+                    Err(refusal) => return self.refuse_machine(&client, &tls, refusal).await,
+                };
+                let host = proxy.as_ref().and_then(|it| it.host.clone());
+                let _tracked =
+                    host.map(|it| machines.hosts.track(it, &client.stream)).transpose()?;
                 let certificate = tables.local.tls.client_certificate.clone();
                 drop(tables);
                 machines
@@ -47,7 +51,7 @@ impl Worker {
                     .serve_endpoint(
                         &shared.scratch,
                         (&mut client.stream, &tls),
-                        &header,
+                        (&header, proxy.as_ref()),
                         &certificate,
                     )
                     .await

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use rialto_types::id::{InstanceId, Role, ServiceName, SpiffeId, VipKey};
-use rialto_types::local::{LocalCaller, LocalTable};
+use rialto_types::local::{EndpointProxy, LocalCaller, LocalTable};
 use rialto_types::resource::cluster::trust_domain;
 use rialto_types::resource::host::NamePattern;
 use rialto_types::resource::service::Transport;
@@ -72,15 +72,19 @@ pub fn verify_destination(
     if is_served { Ok(()) } else { Err(MachineRefusal::Destination(destination.service.clone())) }
 }
 
-pub fn verify_loopback_endpoint(
+/// Accepts an endpoint on this machine's loopback, or on a host, whose proxy it then returns.
+pub fn verify_endpoint(
     table: &LocalTable,
     service: &ServiceName,
     target: SocketAddr,
-) -> Result<(), MachineRefusal> {
+) -> Result<Option<EndpointProxy>, MachineRefusal> {
+    if let Some(proxy) = table.fleet.proxy_of(service, target).filter(|it| it.host.is_some()) {
+        return Ok(Some(proxy.clone()));
+    }
     let endpoints = table.services.get(service).into_iter().flat_map(|all| all.iter());
     let mut targets = endpoints.filter(|it| it.address.is_loopback()).flat_map(|it| it.targets());
     match targets.any(|it| it == (Transport::Tcp, target)) {
-        true => Ok(()),
+        true => Ok(None),
         false => Err(MachineRefusal::Destination(service.clone())),
     }
 }

@@ -48,8 +48,7 @@ fn only_the_fleets_gateways_reach_listed_loopback_endpoints() {
     assert!(verify_gateway(&own, &component("east", "gateway/g")).is_err());
     assert!(verify_gateway(&own, &component("vms", "host/b")).is_err());
     let reaches = |target: &str| {
-        verify_loopback_endpoint(&table(), &"shop/db".parse().unwrap(), target.parse().unwrap())
-            .is_ok()
+        verify_endpoint(&table(), &"shop/db".parse().unwrap(), target.parse().unwrap()).is_ok()
     };
     assert_eq!(
         ["127.0.0.1:8080", "127.0.0.1:22", "10.0.0.5:8080"].map(reaches),
