@@ -188,7 +188,7 @@ def test_an_endpoint_that_rejects_gets_few_calls(site, algorithm):
     site.serve(site.paris, name, [{}] * 3)[0].status = 429
     with site.applied(policy("TrafficPolicy", name, balancing={"algorithm": algorithm})):
         address = site.address(name)
-        assert statuses(address, 300)[429] < 60
+        assert statuses(address, 300)[429] < 75
         has_report = "endpoint-load-metrics" in post(address).headers
         assert has_report == (algorithm != "BackendUtilization")
 

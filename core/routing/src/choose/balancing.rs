@@ -234,17 +234,22 @@ impl<'a> BalancingPolicy<'a> {
         now: Instant,
     ) -> SocketAddr {
         let tolerated = weighted::fraction(mix(draw, 10));
-        let [first, second] = two.map(|(address, weight)| {
-            let Some(load) = stats.load(endpoint_key(address)) else { return 0.0 };
-            if rejection_rate(stats, load, now) > tolerated {
-                f64::INFINITY
-            } else if self.config().algorithm == Algorithm::PeakEwma {
+        let [(first, first_rate), (second, second_rate)] = two.map(|(address, weight)| {
+            let Some(load) = stats.load(endpoint_key(address)) else { return (0.0, 0.0) };
+            let cost = if self.config().algorithm == Algorithm::PeakEwma {
                 peak_ewma_cost(stats, load, now)
             } else {
                 f64::from(load.in_flight()) / weight
-            }
+            };
+            (cost, rejection_rate(stats, load, now))
         });
-        two[usize::from(second < first)].0
+        let takes_second = if (first_rate > tolerated) != (second_rate > tolerated) {
+            first_rate > tolerated
+        } else {
+            // Few calls keep the rate low, so an endpoint that rejects more never wins by its cost.
+            second < first && second_rate - first_rate < limits::REJECTION_SMOOTHING / 2.0
+        };
+        two[usize::from(takes_second)].0
     }
 }
 
