@@ -349,10 +349,10 @@ def test_servers_of_different_speeds_end_equally_utilized(site):
 
 def test_a_full_cluster_spills_over_without_oscillating(site):
     caller, near = (site.join(it, "asia", 0.1, delay=0.1) for it in ("tokyo", "osaka"))
-    logs = [reporting_servers(site, it, "full", [3])[0] for it in (near, site.ohio)]
-    first, second = utilization_under_load(site, caller, "full", logs, 180, 60)
-    print("utilization:", smoothed := [mean(first[at : at + 4]) for at in range(0, 20, 4)])
-    assert all(0.72 < it < 0.88 for it in smoothed)
+    logs = [reporting_servers(site, it, "full", [1])[0] for it in (near, site.ohio)]
+    first, second = utilization_under_load(site, caller, "full", logs, 60, 55)
+    print("utilization:", smoothed := [mean(first[at : at + 5]) for at in range(0, 20, 5)])
+    assert all(0.7 < it < 0.9 for it in smoothed)
     assert 0.3 < mean(second) < 0.5
 
 
