@@ -140,7 +140,11 @@ pub async fn run(
             tracing::info!("standing by, because the agent of another machine is active");
         }
         if is_standby {
-            link.state.send_if_modified(|it| it.problem.take().is_some());
+            // Its next session starts anew, and may again lose a race for the first report.
+            link.state.send_if_modified(|it| {
+                (it.committed, it.refusal) = (None, None);
+                it.problem.take().is_some()
+            });
             link.backoff.reset();
             // An agent without a registry must not keep a working one out.
             let _ = sources.report.clone().wait_for(Option::is_some).await;

@@ -7,7 +7,7 @@ use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use rialto_types::backend_tls::{EndpointTls, TlsTable, Trust};
-use rialto_types::edge::CertificateFiles;
+pub use rialto_types::edge::CertificateFiles;
 use rialto_types::error::Chain;
 use rialto_types::finding::{Finding, FindingLevel, FindingOwner};
 use rustls::pki_types::{CertificateDer, ServerName};

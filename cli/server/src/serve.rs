@@ -160,7 +160,7 @@ fn serve_node(arguments: &NodeArguments) -> anyhow::Result<()> {
             host.id.get_or_insert_with(rialto_client::machine::node_config::host_instance_id);
         };
         return serve(&Arguments { config, start: start.clone() }, adjust, |it, stop| {
-            rialto_host::run(it.host, stop)
+            rialto_gateway_host::run(it.host, stop)
         });
     }
     let adjust = |config: &mut NodeConfig| {

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use rialto_gateway_io::socket::configure;
 use rialto_gateway_relay::machine::{EndpointHeader, MachineHeader, respond};
 use rialto_routing::authorize::machine::{MachineRefusal, verify_gateway};
-use rialto_types::edge::CertificateFiles;
 use rialto_types::id::SpiffeId;
+use rialto_wire::endpoint_tls::CertificateFiles;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 

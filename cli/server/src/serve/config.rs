@@ -21,7 +21,7 @@ pub(super) trait ComponentConfig: DeserializeOwned {
     /// Validates the configuration as a start would.
     fn check(&self) -> anyhow::Result<()>;
 
-    fn host(&self) -> Option<&rialto_host::Config> {
+    fn host(&self) -> Option<&rialto_gateway_host::Config> {
         None
     }
 
@@ -112,7 +112,7 @@ impl ComponentConfig for NodeConfig {
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct HostNodeConfig {
-    pub(super) host: rialto_host::Config,
+    pub(super) host: rialto_gateway_host::Config,
 }
 
 impl HostNodeConfig {
@@ -130,7 +130,7 @@ impl ComponentConfig for HostNodeConfig {
         Ok(())
     }
 
-    fn host(&self) -> Option<&rialto_host::Config> {
+    fn host(&self) -> Option<&rialto_gateway_host::Config> {
         Some(&self.host)
     }
 }
@@ -193,7 +193,7 @@ pub(super) fn check_files(path: &Path, config: &impl ComponentConfig) -> anyhow:
         bail!("`callerTls` cannot be used: {problem}");
     }
     if let Some(host) = config.host() {
-        rialto_host::Workloads::read(&host.workloads)?;
+        rialto_gateway_host::Workloads::read(&host.workloads)?;
     }
     if let Some(agent) = config.agent() {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;

@@ -195,7 +195,7 @@ impl State {
             token.revoked.truncate(limits::HOSTS_PER_FLEET_MAX);
             let name = &resource.metadata.name;
             effect.warnings.push(format!(
-                "its token is still valid; if that was stolen, run `rialto delete jointoken {name}`"
+                "its token is still valid; if stolen, run `rialto delete jointoken {name}`"
             ));
             effect.touched.extend(self.write_object(resource, at).touched);
         }

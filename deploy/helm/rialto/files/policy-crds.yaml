@@ -474,7 +474,6 @@ spec:
                   The local cluster always comes first unless it is named. `Cheapest` orders them
                   by `egressPrices`.
                 maxItems: 1000
-                x-kubernetes-list-type: set
                 x-kubernetes-preserve-unknown-fields: true
               overprovisioningPercent:
                 description: "Traffic spills to the next cluster when healthy/total x factor falls below 100 %: Envoy's overprovisioning factor, in percent. Default 140: spill starts below 72 % healthy."
@@ -510,6 +509,7 @@ spec:
                   - kind
                   - name
                   type: object
+                  x-kubernetes-preserve-unknown-fields: true
                 maxItems: 16
                 minItems: 1
                 type: array
@@ -528,6 +528,7 @@ spec:
             required:
             - targetRefs
             type: object
+            x-kubernetes-preserve-unknown-fields: true
           status:
             default:
               observedGeneration: -1
@@ -573,6 +574,7 @@ spec:
         required:
         - spec
         type: object
+        x-kubernetes-preserve-unknown-fields: true
     served: true
     storage: true
     subresources:

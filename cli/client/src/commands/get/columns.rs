@@ -64,6 +64,15 @@ fn stated_by(item: &Document) -> String {
     each.collect::<Vec<_>>().join(",")
 }
 
+fn join_token_columns() -> Vec<Column> {
+    vec![
+        column("ROLE", |item, _| text(&item.spec["role"])),
+        column("CLUSTER", |item, _| text(&item.spec["cluster"])),
+        column("EXPIRES", |item, _| text(&item.spec["expiresAt"])),
+        column("USED", |item, _| text(&item.spec["usedAt"])),
+    ]
+}
+
 fn host_columns() -> Vec<Column> {
     fn status(item: &Document, field: &str) -> String {
         item.status.as_ref().map(|it| text(&it[field])).unwrap_or_default()
@@ -84,12 +93,7 @@ fn host_columns() -> Vec<Column> {
 fn kind_columns(kind: Kind) -> Vec<Column> {
     match kind {
         Kind::Cluster => cluster_columns(),
-        Kind::JoinToken => vec![
-            column("ROLE", |item, _| text(&item.spec["role"])),
-            column("CLUSTER", |item, _| text(&item.spec["cluster"])),
-            column("EXPIRES", |item, _| text(&item.spec["expiresAt"])),
-            column("USED", |item, _| text(&item.spec["usedAt"])),
-        ],
+        Kind::JoinToken => join_token_columns(),
         Kind::Workspace => vec![
             column("NAMESPACES", |item, _| join_strings(&item.spec["namespaces"])),
             column("DESCRIPTION", |item, _| text(&item.spec["description"])),

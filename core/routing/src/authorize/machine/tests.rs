@@ -10,11 +10,11 @@ fn table() -> LocalTable {
         "services": {"shop/db": [endpoint("127.0.0.1"), endpoint("10.0.0.5")]},
         "fleet": {"hosts": {"a": ["shop/web"], "b": ["bank/*"]}},
     });
-    serde_json::from_value(table).unwrap()
+    serde_json::from_value(table).expect("valid test data")
 }
 
 fn component(cluster: &str, path: &str) -> SpiffeId {
-    format!("spiffe://{cluster}.rialto/rialto/{path}").parse().unwrap()
+    format!("spiffe://{cluster}.rialto/rialto/{path}").parse().expect("valid test data")
 }
 
 #[test]
@@ -29,8 +29,8 @@ fn a_host_asserts_only_the_identities_of_its_token() {
         ("east", "host/a", "shop", "web", Err("unknown_host")),
     ] {
         let caller = LocalCaller {
-            namespace: namespace.parse().unwrap(),
-            account: account.parse().unwrap(),
+            namespace: namespace.parse().expect("valid test data"),
+            account: account.parse().expect("valid test data"),
         };
         let verdict = verify_host_caller(&table(), &component(cluster, peer), Some(&caller));
         assert_eq!(
@@ -48,7 +48,12 @@ fn only_the_fleets_gateways_reach_listed_loopback_endpoints() {
     assert!(verify_gateway(&own, &component("east", "gateway/g")).is_err());
     assert!(verify_gateway(&own, &component("vms", "host/b")).is_err());
     let reaches = |target: &str| {
-        verify_endpoint(&table(), &"shop/db".parse().unwrap(), target.parse().unwrap()).is_ok()
+        verify_endpoint(
+            &table(),
+            &"shop/db".parse().expect("valid test data"),
+            target.parse().expect("valid test data"),
+        )
+        .is_ok()
     };
     assert_eq!(
         ["127.0.0.1:8080", "127.0.0.1:22", "10.0.0.5:8080"].map(reaches),
