@@ -36,14 +36,20 @@ pub(crate) async fn forward(listener: TcpListener, servers: Vec<SocketAddr>) {
     }
 }
 
+/// A slow attempt goes on while the next server is tried, because on a busy machine all are slow.
 async fn connect_any(servers: &[SocketAddr]) -> Option<TcpStream> {
-    for server in servers {
-        let connecting = TcpStream::connect(server);
-        if let Ok(Ok(stream)) = timeout(limits::FORWARD_CONNECT_TIMEOUT, connecting).await {
+    let mut attempts = JoinSet::new();
+    let mut servers = servers.iter();
+    loop {
+        if let Some(server) = servers.next() {
+            attempts.spawn(timeout(limits::FORWARD_CONNECT_TIMEOUT, TcpStream::connect(*server)));
+        }
+        if let Ok(ended) = timeout(limits::FORWARD_HEAD_START, attempts.join_next()).await
+            && let Ok(Ok(Ok(stream))) = ended?
+        {
             return Some(stream);
         }
     }
-    None
 }
 
 #[cfg(test)]

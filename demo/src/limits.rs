@@ -37,8 +37,9 @@ pub(crate) const DURATION_MAX: Duration = Duration::from_secs(3_600);
 
 /// Connections at a time from outside of the demo to its REST API.
 pub(crate) const FORWARD_CONNECTIONS_MAX: usize = 256;
-/// A local control plane node accepts immediately or not at all.
-pub(crate) const FORWARD_CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long a server may take to accept before the next one is tried too, and in total.
+pub(crate) const FORWARD_HEAD_START: Duration = Duration::from_millis(500);
+pub(crate) const FORWARD_CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The delay after a failed accept, for example when no file descriptor is free.
 pub(crate) const FORWARD_ACCEPT_DELAY: Duration = Duration::from_millis(10);
 
