@@ -370,3 +370,22 @@ def test_an_earlier_release_ignores_zones_and_cannot_cross_a_boundary(site):
     restriction = policy("FailoverPolicy", "newer", sameRegion=True)
     with site.applied(restriction), pytest.raises(ConnectionError):
         post(address)
+
+
+@pytest.mark.parametrize(
+    ("spec", "field"),
+    [
+        ({"only": []}, "only"),
+        ({"only": None}, "only"),
+        ({"only": ["paris"], "order": ["ohio"]}, "only"),
+        ({"order": "ohio"}, "order"),
+    ],
+)
+def test_an_unclear_boundary_is_refused(site, spec, field):
+    with pytest.raises(RuntimeError, match=rf"spec\.{field}"):
+        site.federation.apply([policy("FailoverPolicy", "unclear", **spec)])
+
+
+def test_a_negative_price_is_refused(site):
+    with pytest.raises(RuntimeError, match=r"spec\.egressPrices"):
+        site.federation.apply([site.ohio.resource() | {"spec": {"egressPrices": {"eu": -1}}}])

@@ -202,7 +202,7 @@ impl State {
         Ok(effect)
     }
 
-    /// The first agent is admitted by the cluster's record, and without a token there every agent is.
+    /// The cluster's record admits the first agent, and every agent if it has no token.
     fn fence_first_agent(&mut self, machine: &HostSpec) {
         if let Some(record) = self.clusters.get_mut(&machine.cluster)
             && (record.joined_by.is_none() || record.joined_by == machine.token)
