@@ -8,7 +8,7 @@ import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from itertools import count
 from pathlib import Path
 
@@ -289,6 +289,23 @@ def test_a_gateway_that_cannot_reach_a_host_calls_through_the_other(fleet):
         standby.wait_until_served("echo", 8080, fleet.echo)
     finally:
         fleet.echo.shell("nft delete table ip closed")
+
+
+@pytest.mark.slow
+def test_a_host_avoids_a_gateway_that_has_lost_its_tunnels(fleet):
+    def cut_off(machine):
+        rule = f"type filter hook input priority 0; ip saddr {fleet.east.address} drop;"
+        machine.shell("nft -f -", f"table ip cut {{\nchain input {{ {rule} }}\n}}\n")
+        stack.callback(machine.shell, "nft delete table ip cut")
+        with pytest.raises(RuntimeError):
+            machine.get(host_of("east"), seconds=3)
+
+    with ExitStack() as stack:
+        cut_off(fleet.first)
+        assert {fleet.web.get(host_of("east"), seconds=3) for _ in range(20)} == {"east"}
+        cut_off(fleet.second)
+        with pytest.raises(RuntimeError, match="503"):
+            fleet.web.get(host_of("east"), seconds=60)
 
 
 @pytest.mark.slow

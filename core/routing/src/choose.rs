@@ -21,6 +21,7 @@
 //! cluster is used only if no other can serve. If no cluster has a usable endpoint, one with
 //! ejected endpoints is tried anyway (panic mode, see [`crate::health`]).
 
+mod accept;
 pub mod affinity;
 mod balancing;
 pub mod boundary;
@@ -59,6 +60,7 @@ use crate::normalize::MethodOverride;
 use balancing::BalancingPolicy;
 use route::PinMode;
 
+pub use accept::{is_cut_off, should_accept};
 pub use balancing::{LoadGuard, track_load};
 pub use cluster::{RankedCluster, failover_order};
 pub(crate) use cors::requested_method;
@@ -476,42 +478,6 @@ pub fn port_protocol(snapshot: &Snapshot, service: &ServiceName, port: u16) -> O
 
 fn protocol_of(entry: &ServiceEntry, port: u16) -> Option<AppProtocol> {
     entry.ports.iter().find(|p| p.port.get() == port).map(|p| p.app_protocol)
-}
-
-/// Whether the gateway should accept connections on this port. If every cluster reports that all
-/// its endpoints fail their health checks, a TCP client is better refused than accepted and reset.
-/// HTTP ports stay open, to return an error response. So do ports with a route or fallback, and
-/// ports of a cluster that is only unreachable, because it may return while the client waits.
-pub fn should_accept(
-    snapshot: &Snapshot,
-    table: &LocalTable,
-    health: &Health,
-    (service, port): (&ServiceName, u16),
-    now: Instant,
-) -> bool {
-    let Some(entry) = snapshot.services.get(service) else { return false };
-    let protocol = protocol_of(entry, port);
-    let is_http = protocol.is_none_or(AppProtocol::is_declared_http);
-    let has_fallback = protocol.is_some_and(AppProtocol::is_http)
-        && snapshot.traffic.get(service).is_some_and(|policies| policies.fallback.is_some());
-    if is_http || has_fallback || snapshot.routes.contains_key(service) {
-        return true;
-    }
-    let may_serve = |cluster: &ClusterName| {
-        if boundary::crossed(snapshot, &entry.failover.boundaries, (&table.cluster, cluster))
-            .is_some()
-        {
-            return false;
-        }
-        if *cluster != table.cluster {
-            return !health.is_dead(cluster, service, port, now);
-        }
-        let mut endpoints = local_endpoints(table, service).iter();
-        !table.is_from_agent() || endpoints.any(|it| it.health != EndpointHealth::Unhealthy)
-    };
-    let mut allowed =
-        entry.clusters.iter().filter(|it| entry.stateful.allows(&table.cluster, it.0));
-    allowed.any(|(cluster, ports)| ports.contains(&port) && may_serve(cluster))
 }
 
 pub(crate) fn find_service<'a>(

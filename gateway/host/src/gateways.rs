@@ -12,7 +12,7 @@ use rand::seq::SliceRandom as _;
 use rialto_gateway_io::socket::configure;
 use rialto_gateway_io::socket::tls::SocketTls;
 use rialto_gateway_relay::copy::ByteCounter;
-use rialto_gateway_relay::machine::{self, MachineHeader, MachineTls};
+use rialto_gateway_relay::machine::{self, MachineHeader, MachineReply, MachineTls};
 use rialto_gateway_relay::reset::ConnectionSet;
 use rialto_types::local::LocalCaller;
 use tokio::net::TcpStream;
@@ -87,7 +87,8 @@ impl Gateways {
         }
     }
 
-    /// Handshakes overlap, but only one gateway at a time gets the header.
+    /// Handshakes overlap, but only one gateway at a time gets the header. A gateway that is cut
+    /// off is used only if no other accepts soon.
     pub(crate) async fn open(
         &self,
         own: &MachineTls,
@@ -98,22 +99,26 @@ impl Gateways {
         order.sort_by_key(|it| (it.avoid_until.get() > now, !it.is_in_zone.get()));
         let (mut untried, mut attempts) = (order.iter().enumerate(), FuturesUnordered::new());
         let mut failure = io::Error::other("no gateway is known yet");
-        loop {
+        let mut cut_off: Vec<GatewayConnection> = Vec::new();
+        while cut_off.len() < limits::CUT_OFF_GATEWAYS_MAX {
             attempts.extend(
                 untried.next().map(|(at, it)| async move { (at, it.handshake(own).await) }),
             );
-            let Ok(finished) = timeout(limits::GATEWAY_ATTEMPT_DELAY, attempts.next()).await else {
-                continue;
-            };
-            let Some((at, connected)) = finished else { return Err(failure) };
+            let (at, connected) =
+                match timeout(limits::GATEWAY_ATTEMPT_DELAY, attempts.next()).await {
+                    Ok(Some(finished)) => finished,
+                    Err(_) if cut_off.is_empty() || untried.len() > 0 => continue,
+                    Ok(None) | Err(_) => break,
+                };
             let opened = async {
                 let (stream, tls) = connected?;
-                timeout(limits::GATEWAY_RESPONSE_TIME_MAX, machine::request(&stream, &tls, header))
-                    .await??;
-                io::Result::Ok((order[at].clone(), stream, tls))
+                let requesting = machine::request(&stream, &tls, header);
+                let reply = timeout(limits::GATEWAY_RESPONSE_TIME_MAX, requesting).await??;
+                io::Result::Ok((reply, (order[at].clone(), stream, tls)))
             };
             match opened.await {
-                Ok(connection) => {
+                Ok((MachineReply::CutOff, connection)) => cut_off.push(connection),
+                Ok((_, connection)) => {
                     order[..at].iter().for_each(|it| it.avoid());
                     return Ok(connection);
                 }
@@ -124,6 +129,9 @@ impl Gateways {
                 }
             }
         }
+        let (gateway, stream, tls) = cut_off.into_iter().next().ok_or(failure)?;
+        machine::insist(&stream, &tls).await?;
+        Ok((gateway, stream, tls))
     }
 
     /// A machine that loses power resets nothing, so this does. Runs until dropped.

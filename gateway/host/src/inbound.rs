@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use rialto_gateway_io::socket::configure;
-use rialto_gateway_relay::machine::{EndpointHeader, MachineHeader, respond};
+use rialto_gateway_relay::machine::{EndpointHeader, MachineHeader, MachineReply, respond};
 use rialto_routing::authorize::machine::{MachineRefusal, verify_gateway};
 use rialto_types::id::SpiffeId;
 use rialto_wire::endpoint_tls::CertificateFiles;
@@ -39,7 +39,7 @@ async fn proxy(
         Ok(header) => header,
         Err(refusal) => {
             host.admin.count("inbound", "refused");
-            return respond(&stream, &tls, Some(refusal.to_string())).await;
+            return respond(&stream, &tls, MachineReply::Refused(refusal.to_string())).await;
         }
     };
     host.admin.count("inbound", "ok");

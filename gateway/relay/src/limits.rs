@@ -15,3 +15,5 @@ pub const RELAY_BROKEN_GRACE: Duration = Duration::from_secs(1);
 
 /// The header of a connection between machines, which may contain a bundle of CAs.
 pub(crate) const MACHINE_HEADER_BYTES_MAX: u32 = 2 * CA_BUNDLE_BYTES_MAX as u32;
+/// How long a gateway that is cut off waits for a host, which tries other gateways meanwhile.
+pub(crate) const INSIST_TIME_MAX: Duration = Duration::from_secs(15);

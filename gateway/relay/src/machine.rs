@@ -2,11 +2,11 @@
 //!
 //! ```text
 //! client ── mutual TLS, then a MachineHeader ──▶ server
-//!        ◀── null, or the reason for a refusal ──
+//!        ◀──────────── a MachineReply ───────────
 //!        ◀────────── the workload's bytes ──────▶
 //! ```
 //!
-//! Both documents are JSON after their length in four bytes. No payload is sent before the server
+//! The documents are JSON after their length in four bytes. No payload is sent before the server
 //! accepts, so the client can still try another one.
 
 use std::io;
@@ -52,6 +52,16 @@ pub struct EndpointHeader {
     /// The BackendTLSPolicy, which the endpoint's machine applies.
     pub tls: Option<Arc<EndpointTls>>,
     pub protocol: AppProtocol,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum MachineReply {
+    Accepted,
+    Refused(String),
+    /// The gateway has no tunnel for this call. The host closes the connection if another gateway
+    /// accepts, and otherwise calls [`insist`], so that the workload gets the gateway's own error.
+    CutOff,
 }
 
 /// One end of such connections.
@@ -124,7 +134,8 @@ impl MachineTls {
             Ok((endpoint, Some(Box::new(tls))))
         };
         let dialled = Box::pin(timeout(limits::CONNECT_TIMEOUT, dialing)).await?;
-        respond(stream, tls, dialled.as_ref().err().map(endpoint_tls::explain)).await?;
+        let refusal = dialled.as_ref().err().map(endpoint_tls::explain);
+        respond(stream, tls, refusal.map_or(MachineReply::Accepted, MachineReply::Refused)).await?;
         let (mut endpoint, endpoint_tls) = dialled?;
         let meter = RelayMeter {
             bytes: &RelayBytes::default(),
@@ -151,23 +162,31 @@ pub fn alpn_offer(protocol: AppProtocol) -> &'static str {
     }
 }
 
-/// Sends the header and waits for the response. A refusal is `PermissionDenied`.
+/// Sends the header and waits for the reply. A refusal is the error `PermissionDenied`.
 pub async fn request(
     stream: &TcpStream,
     tls: &SocketTls,
     header: &MachineHeader,
-) -> io::Result<()> {
+) -> io::Result<MachineReply> {
     send(stream, tls, header).await?;
-    let refusal: Option<String> = receive(stream, tls).await?;
-    refusal.map_or(Ok(()), |why| Err(io::Error::new(io::ErrorKind::PermissionDenied, why)))
+    match receive(stream, tls).await? {
+        MachineReply::Refused(why) => Err(io::Error::new(io::ErrorKind::PermissionDenied, why)),
+        reply @ (MachineReply::Accepted | MachineReply::CutOff) => Ok(reply),
+    }
 }
 
-pub async fn respond(
-    stream: &TcpStream,
-    tls: &SocketTls,
-    refusal: Option<String>,
-) -> io::Result<()> {
-    send(stream, tls, &refusal).await
+/// Uses a connection although its gateway is cut off.
+pub async fn insist(stream: &TcpStream, tls: &SocketTls) -> io::Result<()> {
+    send(stream, tls, &()).await
+}
+
+/// After [`MachineReply::CutOff`], this fails unless the client insists.
+pub async fn respond(stream: &TcpStream, tls: &SocketTls, reply: MachineReply) -> io::Result<()> {
+    send(stream, tls, &reply).await?;
+    if reply == MachineReply::CutOff {
+        timeout(limits::INSIST_TIME_MAX, receive::<()>(stream, tls)).await??;
+    }
+    Ok(())
 }
 
 async fn send(stream: &TcpStream, tls: &SocketTls, document: &impl Serialize) -> io::Result<()> {

@@ -88,7 +88,7 @@ impl TlsDialer {
             header.service.strip_local();
             return machine::request(stream, &tls, &MachineHeader::Endpoint(header))
                 .await
-                .map(|()| tls);
+                .map(|_| tls);
         }
         let policy = self.policy.as_ref().expect("a dialer has a proxy or a policy");
         let prepared = own.endpoints.prepare(

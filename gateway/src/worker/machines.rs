@@ -6,13 +6,15 @@ use std::net::Ipv4Addr;
 use std::rc::Rc;
 
 use rialto_gateway_io::socket::tls::SocketTls;
-use rialto_gateway_relay::machine::{MachineHeader, respond};
+use rialto_gateway_relay::machine::{MachineHeader, MachineReply, respond};
 use rialto_routing::authorize::machine::{self, MachineRefusal};
+use rialto_routing::choose::is_cut_off;
+use rialto_types::id::VipKey;
 
 use super::Worker;
 use crate::ingress::Downstream;
 use crate::metrics::Side;
-use crate::shared::FlowGuard;
+use crate::shared::{FlowGuard, WorkerState};
 
 impl Worker {
     pub(super) async fn serve_machine(self: Rc<Self>, client: Downstream, _guard: FlowGuard) {
@@ -73,7 +75,7 @@ impl Worker {
                 let track = || machines.anonymous.track(client.source.ip(), &client.stream);
                 let _anonymous = identity.is_none().then(track).transpose()?;
                 let _tracked = machines.hosts.track(host, &client.stream)?;
-                respond(&client.stream, &tls, None).await?;
+                respond(&client.stream, &tls, self.reply_to_host(&destination, port)).await?;
                 let (service, endpoint, tls) =
                     (destination.service, destination.endpoint, Some(Rc::new(tls)));
                 self.serve_workload(Downstream {
@@ -90,6 +92,18 @@ impl Worker {
         }
     }
 
+    fn reply_to_host(&self, destination: &VipKey, port: u16) -> MachineReply {
+        let WorkerState { tables, health, pool, .. } = &*self.shared;
+        let unreachable = [pool.unreachable_peers(), pool.suspects()].concat();
+        let (tables, now) = (tables.current(), health.now_capped());
+        let peers = (&*health.state.borrow(), &unreachable[..]);
+        match is_cut_off(&tables.snapshot, &tables.local, peers, (&destination.service, port), now)
+        {
+            true => MachineReply::CutOff,
+            false => MachineReply::Accepted,
+        }
+    }
+
     async fn refuse_machine(
         &self,
         client: &Downstream,
@@ -97,6 +111,6 @@ impl Worker {
         refusal: MachineRefusal,
     ) -> io::Result<()> {
         self.shared.metrics.count_refusal(Side::Near, refusal.label());
-        respond(&client.stream, tls, Some(refusal.to_string())).await
+        respond(&client.stream, tls, MachineReply::Refused(refusal.to_string())).await
     }
 }

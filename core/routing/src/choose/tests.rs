@@ -1,3 +1,4 @@
+mod accept;
 mod affinity;
 mod balancing;
 mod named;
