@@ -94,8 +94,10 @@ pub(crate) const LATENCY_DECAY_TIME: Duration = Duration::from_secs(10);
 pub(crate) const LATENCY_UNKNOWN: Duration = Duration::from_secs(1);
 /// The weight of the latest response in an endpoint's rejection rate: about eight responses count.
 pub(crate) const REJECTION_SMOOTHING: f64 = 0.125;
-/// An endpoint that rejects more than this gets at most the median weight, whatever it reports.
+/// An endpoint that rejects more than this loses weight and counts as full, whatever it reports.
 pub(crate) const REJECTION_RATE_TOLERATED: f64 = 0.2;
+/// In a cluster's mean utilization, an endpoint counts for at most this much above the median.
+pub(crate) const UTILIZATION_SPREAD_MAX: f64 = 0.5;
 /// How long an endpoint must report before its weight counts, and how long that lasts (gRFC A58).
 pub(crate) const LOAD_REPORT_BLACKOUT: Duration = Duration::from_secs(10);
 pub(crate) const LOAD_REPORT_EXPIRY: Duration = Duration::from_secs(180);

@@ -27,7 +27,7 @@ use rialto_types::snapshot::{LimitEntry, Snapshot, TrafficEntry};
 
 pub(crate) use adaptive::{AdaptiveLimit, OutstandingRequest, SampleWindow, Slowdown};
 pub(crate) use concurrency::{ConcurrencyLimit, ConcurrencySlot, QueueTicket, WaitQueue};
-pub(crate) use endpoints::{CountedCall, EndpointLoad, EndpointStats, endpoint_key};
+pub(crate) use endpoints::{CountedCall, EndpointLoad, EndpointStats, decay, endpoint_key};
 pub use failures::RecentFailures;
 pub(crate) use rate::{RateGate, RateLimiter, TokenBucket};
 pub use spent::SpentTokens;

@@ -5,7 +5,7 @@
 
 use std::cell::Cell;
 use std::net::SocketAddr;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use rialto_types::id::ServiceName;
 use rialto_types::resource::policy::{Algorithm, LoadBalancing};
@@ -18,7 +18,7 @@ use crate::health::EndpointOutcome;
 use crate::limits;
 use crate::load_report::LoadReport;
 use crate::runtime::{
-    CountedCall, EndpointLoad, EndpointStats, GatewayView, Runtime, endpoint_key,
+    CountedCall, EndpointLoad, EndpointStats, GatewayView, Runtime, decay, endpoint_key,
 };
 
 #[derive(Debug, Clone, Copy)]
@@ -126,7 +126,7 @@ impl<'a> BalancingPolicy<'a> {
         text.extend(
             stats.utilization(endpoint, now).map(|it| format!(", {:.0} % utilized", it * 100.0)),
         );
-        let rejected = load.map(|load| 100.0 * rejection_rate(stats, load, now));
+        let rejected = load.map(|load| 100.0 * stats.rejection_rate(load, now));
         text.extend(rejected.filter(|it| *it >= 1.0).map(|it| format!(", rejects {it:.0} %")));
         text
     }
@@ -146,7 +146,7 @@ impl<'a> BalancingPolicy<'a> {
         let Some(stats) = self.stats(runtime) else { return };
         let read = |endpoint: &Weighted<'_, SocketAddr>| {
             let load = stats.load(endpoint_key(endpoint.target))?;
-            Some((stats.reported_weight(load, now), rejection_rate(stats, load, now)))
+            Some((stats.reported_weight(load, now), stats.rejection_rate(load, now)))
         };
         let loads: Vec<_> = endpoints.iter().map(|it| read(it).unwrap_or_default()).collect();
         let mut known: Vec<f64> = loads.iter().filter_map(|(weight, _)| *weight).collect();
@@ -165,6 +165,24 @@ impl<'a> BalancingPolicy<'a> {
         }
         for (endpoint, (_, rejected)) in endpoints.iter_mut().zip(loads) {
             endpoint.weight *= (1.0 - rejected).max(1.0 / spread);
+        }
+    }
+
+    /// Comparing two endpoints does not help if both picks are the one that rejects, as happens
+    /// when it is heavy or alone in its zone. So it also loses weight.
+    pub(super) fn apply_rejections(
+        &self,
+        runtime: &Runtime,
+        endpoints: &mut [Weighted<'_, SocketAddr>],
+        now: Instant,
+    ) {
+        let Some(stats) = self.stats(runtime) else { return };
+        for endpoint in endpoints {
+            let load = stats.load(endpoint_key(endpoint.target));
+            let rejected = load.map_or(0.0, |load| stats.rejection_rate(load, now));
+            if rejected > limits::REJECTION_RATE_TOLERATED {
+                endpoint.weight *= (1.0 - rejected).max(1.0 / limits::LOAD_WEIGHT_SPREAD_MAX);
+            }
         }
     }
 
@@ -241,7 +259,7 @@ impl<'a> BalancingPolicy<'a> {
             } else {
                 f64::from(load.in_flight()) / weight
             };
-            (cost, rejection_rate(stats, load, now))
+            (cost, stats.rejection_rate(load, now))
         });
         let takes_second = if (first_rate > tolerated) != (second_rate > tolerated) {
             first_rate > tolerated
@@ -257,10 +275,6 @@ fn turn(stats: &EndpointStats, port: u16) -> u64 {
     stats.load(port.into()).map_or(0, EndpointLoad::total).into()
 }
 
-fn rejection_rate(stats: &EndpointStats, load: &EndpointLoad, now: Instant) -> f64 {
-    stats.rejections(load, now).map_or(0.0, |(rate, age)| rate * decay(age))
-}
-
 /// The peak EWMA cost: the expected latency in seconds, if the calls in flight are served first.
 fn peak_ewma_cost(stats: &EndpointStats, load: &EndpointLoad, now: Instant) -> f64 {
     let in_flight = f64::from(load.in_flight());
@@ -269,11 +283,6 @@ fn peak_ewma_cost(stats: &EndpointStats, load: &EndpointLoad, now: Instant) -> f
         // An endpoint that has not responded yet may be slow.
         None => limits::LATENCY_UNKNOWN.as_secs_f64() * in_flight,
     }
-}
-
-/// The weight of a latency sample of this age.
-fn decay(age: Duration) -> f64 {
-    (-age.as_secs_f64() / limits::LATENCY_DECAY_TIME.as_secs_f64()).exp()
 }
 
 fn header_values<'a>(
@@ -349,7 +358,7 @@ impl LoadGuard {
     /// gradually.
     pub fn record_outcome(&self, outcome: EndpointOutcome, now: Instant) {
         let Some(load) = self.call.load() else { return };
-        let rate = rejection_rate(self.call.stats(), load, now);
+        let rate = self.call.stats().rejection_rate(load, now);
         let latest = f64::from(outcome != EndpointOutcome::Success);
         if latest != rate {
             self.call.record_rejections(rate + (latest - rate) * limits::REJECTION_SMOOTHING, now);

@@ -97,8 +97,10 @@ fn pick_by_zone_and_weight<'a>(
         let weight = it.weight.map_or(1.0, |weight| weight.get().into());
         Weighted { target, zone: it.zone.as_ref(), weight }
     }));
-    if let Some(balancer) = balancer.filter(|it| it.uses_reports()) {
-        balancer.apply_reports(runtime, &mut all, ctx.now);
+    match balancer {
+        Some(it) if it.uses_reports() => it.apply_reports(runtime, &mut all, ctx.now),
+        Some(it) => it.apply_rejections(runtime, &mut all, ctx.now),
+        None => {}
     }
     let ramp = |it: &Weighted<'_, SocketAddr>| f64::from(ctx.slow_start_percent(it.target).max(1));
     if let Some(zones) = zones {

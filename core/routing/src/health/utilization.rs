@@ -14,7 +14,7 @@ use rialto_types::snapshot::Snapshot;
 
 use super::Health;
 use crate::limits;
-use crate::runtime::EndpointStats;
+use crate::runtime::{EndpointStats, endpoint_key};
 
 /// Only has the services that are balanced by `BackendUtilization`.
 #[derive(Debug, Clone, Default)]
@@ -104,6 +104,8 @@ impl Health {
     }
 }
 
+/// An endpoint that rejects calls is full, whatever it reports, and one wrong report cannot make a
+/// whole cluster so.
 fn mean_percent(
     stats: &EndpointStats,
     table: &LocalTable,
@@ -112,7 +114,16 @@ fn mean_percent(
 ) -> Option<u16> {
     let usable =
         table.services.get(service)?.iter().filter(|it| it.health != EndpointHealth::Unhealthy);
-    let reported = usable.flat_map(|it| it.targets()).filter_map(|it| stats.utilization(it.1, now));
-    let (count, sum) = reported.fold((0.0, 0.0), |(count, sum), it| (count + 1.0, sum + it));
-    (count > 0.0).then(|| f64::round(100.0 * sum / count) as u16)
+    let utilization = |(_, address)| {
+        let rejected = stats.rejection_rate(stats.load(endpoint_key(address))?, now);
+        let reported = stats.utilization(address, now);
+        let is_rejecting = rejected > limits::REJECTION_RATE_TOLERATED;
+        if is_rejecting { Some(reported.map_or(1.0, |it| it.max(1.0))) } else { reported }
+    };
+    let mut all: Vec<f64> = usable.flat_map(|it| it.targets()).filter_map(utilization).collect();
+    let middle = all.len().checked_sub(1)? / 2;
+    let max =
+        *all.select_nth_unstable_by(middle, f64::total_cmp).1 + limits::UTILIZATION_SPREAD_MAX;
+    let sum: f64 = all.iter().map(|it| it.min(max)).sum();
+    Some(f64::round(100.0 * sum / all.len() as f64) as u16)
 }

@@ -71,6 +71,11 @@ pub(crate) fn endpoint_key(endpoint: SocketAddr) -> u64 {
     hasher.finish() | 1 << 63
 }
 
+/// The weight of a sample of this age.
+pub(crate) fn decay(age: Duration) -> f64 {
+    (-age.as_secs_f64() / limits::LATENCY_DECAY_TIME.as_secs_f64()).exp()
+}
+
 /// A call that counts as in flight until this is dropped.
 #[derive(Debug)]
 pub(crate) struct CountedCall {
@@ -98,9 +103,10 @@ impl EndpointStats {
         CountedCall { stats: self.clone(), index, since: now }
     }
 
-    /// An endpoint's rejection rate, and the age of that measurement.
-    pub(crate) fn rejections(&self, load: &EndpointLoad, now: Instant) -> Option<(f64, Duration)> {
-        load.rejections.with_age(self.0.get()?.elapsed_ns(now))
+    /// The fraction of its recent calls that an endpoint rejected or failed.
+    pub(crate) fn rejection_rate(&self, load: &EndpointLoad, now: Instant) -> f64 {
+        let measured = self.0.get().and_then(|it| load.rejections.with_age(it.elapsed_ns(now)));
+        measured.map_or(0.0, |(rate, age)| rate * decay(age))
     }
 
     /// `None` during the blackout period, and after the last report has expired.

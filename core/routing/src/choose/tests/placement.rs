@@ -66,6 +66,23 @@ fn round_robin_follows_weights() {
 }
 
 #[test]
+fn a_rejecting_endpoint_gets_few_calls_although_it_is_heavy_or_alone_in_its_zone() {
+    for algorithm in ["LeastRequest", "PeakEwma", "BackendUtilization"] {
+        for (more, zones) in [("weight=9", "Ignore"), ("", "Balanced")] {
+            let mut world = with_zones("a", more);
+            world.run("endpoint b/s 10.0.0.9 80=80 healthy zone=b");
+            world.run("zone a gateways=a,b");
+            world.run(&format!("balance b/s {algorithm} zones={zones}"));
+            world.run("serve b/s 80 10.0.0.0:80 times=30");
+            world.run("answered 10.0.0.0:80 5xx");
+            let shares = shares(&mut world);
+            let other = shares.iter().find(|(target, _)| target.contains("10.0.0.9"));
+            assert!(other.is_some_and(|it| it.1 > 0.6), "{algorithm} {zones}: {shares:?}");
+        }
+    }
+}
+
+#[test]
 fn spillover_settles_at_the_threshold_although_reports_lag() {
     for (demand, lag_s) in [(1.2, 1), (1.2, 3), (3.0, 3), (1.5, 5)] {
         let used = local_utilization(demand, lag_s, 10);
@@ -78,6 +95,23 @@ fn spillover_settles_at_the_threshold_although_reports_lag() {
 fn requests_stay_if_their_cluster_has_room_or_no_other_has() {
     assert!(local_utilization(0.7, 1, 10).iter().all(|it| *it == 0.7));
     assert!(local_utilization(1.2, 1, 100)[99] > 1.1);
+}
+
+#[test]
+fn a_cluster_is_full_if_it_rejects_but_not_for_one_wrong_report() {
+    let percent = |lines: &[&str]| {
+        let mut world = with_zones("aa", "");
+        for line in ["balance b/s BackendUtilization"].iter().chain(lines) {
+            world.run(line);
+        }
+        world.health.handle_utilization(&world.snapshot, &world.table, world.now);
+        world.health.utilizations.percent(&parse("b/s"), &parse("east"))
+    };
+    assert_eq!(percent(&[]), None);
+    let reports = ["reports b/s 10.0.0.0:80 0.1 1", "reports b/s 10.0.0.1:80 35 1"];
+    assert_eq!(percent(&reports), Some(35));
+    let rejections = ["serve b/s 80 10.0.0.0:80 times=9", "answered 10.0.0.0:80 5xx"];
+    assert_eq!(percent(&rejections), Some(100));
 }
 
 #[test]
