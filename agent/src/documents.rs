@@ -295,6 +295,7 @@ impl EventLoop {
         Some(Arc::new(MachineReport {
             namespaces: own.namespaces.clone(),
             services: merge::shared_services(own, table),
+            stale_sources: own.stale_sources.clone(),
             callers: own.callers.clone(),
             tls: self.own_tls.clone(),
             table: Some(self.inputs.roster.borrow().table.clone()),

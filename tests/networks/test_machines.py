@@ -292,6 +292,21 @@ def test_a_gateway_that_cannot_reach_a_host_calls_through_the_other(fleet):
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("victim", ["active", "standby"])
+def test_a_gateway_whose_agent_hosts_cannot_reach_still_serves_them(fleet, victim):
+    machine = fleet.active_and_standby()[victim == "standby"]
+    rule = "type filter hook input priority 0; iif eth0 tcp dport 9908 drop;"
+    machine.shell("nft -f -", f"table ip closed {{\nchain input {{ {rule} }}\n}}\n")
+    try:
+        fleet.wait_for_finding("but to another" if victim == "active" else "agent is unreachable")
+        machine.wait_until_served("db", 8080, fleet.db)
+        fleet.east.wait_until_served("db", 8080, fleet.db)
+        assert {fleet.east.get(f"{host_of('db')}:8080") for _ in range(40)} == {"db"}
+    finally:
+        machine.shell("nft delete table ip closed")
+
+
+@pytest.mark.slow
 def test_a_host_avoids_a_gateway_that_has_lost_its_tunnels(fleet):
     def cut_off(machine):
         rule = f"type filter hook input priority 0; ip saddr {fleet.east.address} drop;"
@@ -334,6 +349,7 @@ def test_a_deleted_gateway_machine_returns_only_with_a_new_token(fleet):
         fleet.rialto("delete", "host", fleet.name_of(fleet.second))
     wait_for("the withdrawal", lambda: "first" not in fleet.rialto("get", "services"))
     assert name not in fleet.states()
+    wait_for("the count", lambda: "west: agent connected, 1/1 gateways" in fleet.rialto("check"))
     for _ in range(40):
         assert fleet.east.get(f"{host_of('db')}:8080") == "db"
     token = fleet.rialto("join", "token", "--cluster", "west", "--standby")
@@ -356,3 +372,14 @@ def test_reloads_close_no_connection(fleet):
             assert send("before|") == "before"
             machine.reload()
             assert send("after|") == "after"
+
+
+@pytest.mark.slow
+def test_a_running_gateway_machine_announces_a_new_address(fleet):
+    machine = fleet.gateway_machine("moving", "--cluster", "west", "--standby")
+    wait_for("the address", lambda: machine.address in fleet.rialto("get", "hosts"))
+    old, new = machine.address, f"{SUBNET}.200"
+    machine.shell(f"ip address del {old}/24 dev eth0; ip address add {new}/24 dev eth0")
+    wait_for("the new address", lambda: new in fleet.rialto("get", "hosts"))
+    wait_for("its hosts", lambda: f"agent={new}" in (fleet.web.home / "node.log").read_text())
+    fleet.remove(machine)

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use rialto_types::finding::Finding;
+use rialto_types::finding::{Finding, FindingLevel};
 use tokio::sync::watch;
 
 use crate::address_owners::AddressOwners;
@@ -60,6 +60,9 @@ impl FleetProvider {
         }
         (self.wait_until, self.is_overdue) = (None, !is_complete);
         let mut registry = merged.registry;
+        let statuses = sources.iter().filter_map(|source| source.findings.first());
+        let stale = statuses.filter(|status| status.level != FindingLevel::Good);
+        registry.stale_sources = stale.map(|status| status.about.clone()).collect();
         // Later steps skip a service that they know by its pointer.
         for (name, service) in &mut registry.services {
             let previous = self.last.as_ref().and_then(|last| last.services.get(name));

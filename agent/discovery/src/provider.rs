@@ -54,6 +54,8 @@ pub struct Registry {
     pub virtual_ips: Option<VirtualIps>,
     /// Objects that cannot be read and are left out, each with the reason.
     pub skipped: Vec<String>,
+    /// The sources whose listing may be out of date, by `ServiceOrigin::finding_subject`.
+    pub stale_sources: BTreeSet<String>,
     /// The main loop adds what the fleet's other machines have.
     pub fleet: Arc<FleetAccess>,
     pub other_gateways: Vec<GatewayAddress>,

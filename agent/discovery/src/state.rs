@@ -30,6 +30,7 @@ pub struct DiscoveryState {
 pub(crate) struct SourceState {
     /// `None` until it was read, loaded from disk, or has failed.
     pub(crate) services: Option<Arc<Vec<SourceService>>>,
+    /// The first says whether the source can be read.
     pub(crate) findings: Vec<Finding>,
     pub(crate) publishing: Option<Finding>,
 }

@@ -139,8 +139,12 @@ fn of_host(roster: &Roster, name: &InstanceId, host: &Machine<HostReport>) -> Ve
         |text: String, fix| Finding::new(HOSTS, FindingLevel::Warning, text).with_fix(fix);
     let failure = |text, fix| Finding { level: FindingLevel::Failed, ..warning(text, fix) };
     if !host.is_connected() {
+        let text = match roster.detour_to(name) {
+            Some(_) => "not connected to the active agent, but to another",
+            None => "unreachable",
+        };
         return vec![warning(
-            "unreachable".into(),
+            text.into(),
             "start it and let it reach `fleet.agentPort`, or `rialto delete host NAME`",
         )];
     }

@@ -1,7 +1,8 @@
 //! Adds what the fleet's other machines have to this machine's registry. Pure.
 //!
 //! A service's endpoints add up. Everything else comes from the first that has it: this machine,
-//! then connected gateway machines, then lost ones, then hosts.
+//! then connected gateway machines, then lost ones, then hosts. A source's stale listing gives way
+//! to another machine's current one, and its definition to that of more hosts.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,13 +10,13 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 use rialto_types::backend_tls::{TlsPort, TlsTable};
-use rialto_types::fleet::{HostReport, HostService};
+use rialto_types::fleet::HostService;
 use rialto_types::id::{InstanceId, ServiceName};
 use rialto_types::local::{EndpointHealth, EndpointProxy, FleetAccess, LocalTable};
 use rialto_types::resource::host::NamePattern;
-use rialto_types::resource::service::Transport;
+use rialto_types::resource::service::{ServiceOrigin, Transport};
 
-use super::roster::{Machine, MachineReport, Roster, endpoint_key};
+use super::roster::{HostView, Machine, MachineReport, Roster, endpoint_key};
 use crate::limits;
 use crate::provider::{Registry, RegistryEndpoint, RegistryPort, RegistryService};
 
@@ -25,26 +26,30 @@ pub(crate) fn add_machines(registry: &mut Registry, roster: &Roster) {
         roster.table.hosts.iter().map(|(name, grant)| (name.clone(), grant.identities.clone()));
     let access =
         FleetAccess { listen: Some(own.gateway), hosts: hosts.collect(), proxied: BTreeMap::new() };
+    let current = current_listings(registry, roster);
+    let Registry { services, stale_sources, .. } = registry;
+    services.retain(|name, it| !(current.contains(name) && is_stale(stale_sources, it)));
     let used: usize = registry.services.values().map(|it| it.endpoints.len()).sum();
     let room = limits::ENDPOINTS_PER_CLUSTER_MAX.saturating_sub(used);
     let mut merger = Merger { registry, access, room, present: BTreeMap::new(), is_full: false };
     for (name, peer) in peers(roster) {
         let addresses = roster.table.gateway_machines.get(name).copied().flatten();
-        merger
-            .add_peer(&peer.report, addresses.filter(|_| peer.is_connected()).map(|it| it.gateway));
+        let gateway = addresses.filter(|_| peer.is_connected()).map(|it| it.gateway);
+        merger.add_peer(&peer.report, gateway, &current);
     }
     let mut hosted: BTreeMap<&ServiceName, Vec<Hosted<'_>>> = BTreeMap::new();
-    for (id, host) in &roster.hosts {
-        for (name, service) in host.report.services.iter().filter(|it| may_serve(roster, id, it.0))
-        {
-            hosted.entry(name).or_default().push((id, host, service));
+    for host in roster.host_views() {
+        let services = host.report.services.iter();
+        for (name, service) in services.filter(|it| may_serve(roster, host.name, it.0)) {
+            hosted.entry(name).or_default().push((host, service));
         }
     }
     for (name, mut hosts) in hosted {
         sort_by_precedence(&mut hosts);
-        for (id, host, service) in hosts {
-            let detour = roster.detour_to(id).filter(|_| host.is_blocked);
-            merger.add_hosted((id, host), (name, service), detour);
+        merger.remove_outvoted(name, &hosts);
+        for (host, service) in hosts {
+            let detour = roster.detour_to(host.name).filter(|_| !host.is_direct);
+            merger.add_hosted(host, (name, service), detour);
         }
     }
     let Merger { access, is_full, .. } = merger;
@@ -54,7 +59,32 @@ pub(crate) fn add_machines(registry: &mut Registry, roster: &Roster) {
     }));
 }
 
-type Hosted<'a> = (&'a InstanceId, &'a Machine<HostReport>, &'a HostService);
+/// The services that a running machine reads from a source without trouble.
+fn current_listings(own: &Registry, roster: &Roster) -> BTreeSet<ServiceName> {
+    let mut others = peers(roster).map(|(_, it)| &it.report.stale_sources);
+    if own.stale_sources.is_empty() && others.all(BTreeSet::is_empty) {
+        return BTreeSet::new();
+    }
+    let reports = roster.peers.values().filter(|it| it.is_connected()).map(|it| &it.report);
+    let listings = reports.map(|it| (&it.stale_sources, &it.services));
+    let current = listings.chain([(&own.stale_sources, &own.services)]).flat_map(|(stale, all)| {
+        all.iter().filter(|(_, it)| it.origin.is_some() && !is_stale(stale, it))
+    });
+    current.map(|(name, _)| name.clone()).collect()
+}
+
+fn is_stale(stale_sources: &BTreeSet<String>, service: &RegistryService) -> bool {
+    let origin = service.origin.as_ref().filter(|_| !stale_sources.is_empty());
+    origin.is_some_and(|it| stale_sources.contains(&ServiceOrigin::finding_subject(&it.source)))
+}
+
+type Hosted<'a> = (HostView<'a>, &'a HostService);
+
+fn agree(defined: &RegistryService, hosted: &HostService) -> bool {
+    let ports = defined.ports.iter().map(|it| (it.number, it.protocol));
+    let listed = hosted.ports.iter().map(|(it, _)| (it.port.get(), it.app_protocol));
+    defined.exported == hosted.export && BTreeSet::from_iter(ports) == listed.collect()
+}
 
 /// The definition of most connected hosts wins, and then the oldest host's, so that one new host
 /// with a mistake changes nothing.
@@ -63,10 +93,10 @@ fn sort_by_precedence(hosts: &mut [Hosted<'_>]) {
         (it.export, Vec::from_iter(it.ports.iter().map(|(port, _)| port.clone())))
     };
     let mut votes = BTreeMap::new();
-    for (_, host, service) in hosts.iter() {
-        *votes.entry(definition(service)).or_insert(0) += usize::from(host.is_connected());
+    for (host, service) in hosts.iter() {
+        *votes.entry(definition(service)).or_insert(0) += usize::from(host.address.is_some());
     }
-    hosts.sort_by_cached_key(|(_, host, service)| {
+    hosts.sort_by_cached_key(|(host, service)| {
         (Reverse(votes[&definition(service)]), host.listed_at)
     });
 }
@@ -132,7 +162,12 @@ struct Merger<'a> {
 
 impl Merger<'_> {
     /// Without a `gateway`, nothing leads to the peer's loopback.
-    fn add_peer(&mut self, peer: &MachineReport, gateway: Option<SocketAddr>) {
+    fn add_peer(
+        &mut self,
+        peer: &MachineReport,
+        gateway: Option<SocketAddr>,
+        current: &BTreeSet<ServiceName>,
+    ) {
         let registry = &mut *self.registry;
         // The remaining gateways must serve a lost machine's zone.
         let listed = peer
@@ -151,6 +186,9 @@ impl Merger<'_> {
             Arc::make_mut(&mut registry.callers).entry(*address).or_insert_with(|| caller.clone());
         }
         for (name, service) in &peer.services {
+            if current.contains(name) && is_stale(&peer.stale_sources, service) {
+                continue;
+            }
             self.define(name, || RegistryService { endpoints: Vec::new(), ..(**service).clone() });
             for endpoint in service.endpoints.iter().cloned() {
                 if !endpoint.address.is_loopback() {
@@ -162,10 +200,32 @@ impl Merger<'_> {
         }
     }
 
+    /// One instance that registers with another port, or without an export, must not take a service
+    /// away from its hosts. An export wins, and then the larger number of instances.
+    fn remove_outvoted(&mut self, name: &ServiceName, hosts: &[Hosted<'_>]) {
+        let (Some(defined), Some((_, first))) = (self.registry.services.get(name), hosts.first())
+        else {
+            return;
+        };
+        let Some(origin) = defined.origin.as_ref().filter(|_| !agree(defined, first)) else {
+            return;
+        };
+        let live = || hosts.iter().filter(|(host, _)| host.address.is_some()).map(|it| it.1);
+        let keeping = defined.endpoints.len() + live().filter(|it| agree(defined, it)).count();
+        let opposed = live().filter(|it| !agree(defined, it)).count();
+        if opposed > 0 && (first.export, opposed) > (defined.exported, keeping) {
+            let text = format!("{name} of source {}: hosts define it otherwise", origin.source);
+            self.registry.skipped.push(text);
+            self.registry.services.remove(name);
+            self.access.proxied.remove(name);
+            self.present.remove(name);
+        }
+    }
+
     /// The service of a host that is away keeps its name and address, but not the endpoint.
     fn add_hosted(
         &mut self,
-        (id, host): (&InstanceId, &Machine<HostReport>),
+        host: HostView<'_>,
         (name, service): (&ServiceName, &HostService),
         detour: Option<SocketAddr>,
     ) {
@@ -189,9 +249,7 @@ impl Merger<'_> {
             endpoints: Vec::new(),
             check: None,
         });
-        let Some(address) =
-            host.address.filter(|_| host.is_connected() && !host.report.is_stopping)
-        else {
+        let Some(address) = host.address.filter(|_| !host.report.is_stopping) else {
             return;
         };
         let endpoint = RegistryEndpoint {
@@ -199,17 +257,12 @@ impl Merger<'_> {
             hostname: None,
             ports: ports.map(|it| (it.number, it.target)).collect(),
             udp_ports: BTreeMap::new(),
-            is_down: !service.is_up || (host.is_blocked && detour.is_none()),
+            is_down: !service.is_up || (!host.is_direct && detour.is_none()),
             zone: host.report.zone.clone(),
             weight: None,
         };
-        let listed = service.ports.iter().map(|(it, _)| (it.port.get(), it.app_protocol));
-        let agrees = |it: &Arc<RegistryService>| {
-            it.exported == service.export
-                && BTreeSet::from_iter(it.ports.iter().map(|port| (port.number, port.protocol)))
-                    == listed.collect()
-        };
-        if !self.registry.services.get(name).is_none_or(agrees) {
+        let id = host.name;
+        if !self.registry.services.get(name).is_none_or(|it| agree(it, service)) {
             self.registry.skipped.push(format!(
                 "the ports or `export` of {name} on host {id}, which differ elsewhere"
             ));

@@ -23,6 +23,7 @@ use crate::provider::{RegistryEndpoint, RegistryService};
 pub(crate) struct MachineReport {
     pub(crate) namespaces: Option<BTreeSet<Namespace>>,
     pub(crate) services: BTreeMap<ServiceName, Arc<RegistryService>>,
+    pub(crate) stale_sources: BTreeSet<String>,
     pub(crate) callers: Arc<BTreeMap<IpAddr, LocalCaller>>,
     pub(crate) tls: Arc<TlsTable>,
     pub(crate) gateways: Vec<GatewayAddress>,
@@ -31,6 +32,8 @@ pub(crate) struct MachineReport {
     pub(crate) findings: Vec<Finding>,
     /// The hosts that its gateways cannot call directly.
     pub(crate) unreached: BTreeSet<InstanceId>,
+    /// The address and report of each host with services that another agent may not hear from.
+    pub(crate) hosts: BTreeMap<InstanceId, (IpAddr, Arc<HostReport>)>,
     /// The Gateways that have an edge there.
     pub(crate) edges: BTreeSet<GatewayName>,
 }
@@ -63,6 +66,18 @@ pub(crate) struct Machine<R> {
     /// The address of a copy of the host, and when it was last refused.
     #[serde(skip)]
     pub(crate) copy: Option<(IpAddr, Instant)>,
+}
+
+/// A host as this agent sees it, or else as another one does.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct HostView<'a> {
+    pub(crate) name: &'a InstanceId,
+    pub(crate) report: &'a HostReport,
+    pub(crate) listed_at: Timestamp,
+    /// `None` unless it is connected to some agent.
+    pub(crate) address: Option<IpAddr>,
+    /// Whether this machine's gateways can call it.
+    pub(crate) is_direct: bool,
 }
 
 impl<R: PartialEq> Machine<R> {
@@ -152,6 +167,34 @@ impl Roster {
     pub(crate) fn unreached_hosts(&self) -> BTreeSet<InstanceId> {
         let unreached = self.hosts.iter().filter(|(_, it)| it.is_blocked || !it.is_connected());
         unreached.map(|(name, _)| name.clone()).collect()
+    }
+
+    pub(crate) fn hosts_to_share(&self) -> BTreeMap<InstanceId, (IpAddr, Arc<HostReport>)> {
+        let is_wanted = |name| {
+            self.peers.values().any(|it| !it.is_connected() || it.report.unreached.contains(name))
+        };
+        let shared = self.hosts.iter().filter(|(name, host)| {
+            host.is_connected() && !host.report.services.is_empty() && is_wanted(*name)
+        });
+        shared
+            .filter_map(|(name, it)| Some((name.clone(), (it.address?, it.report.clone()))))
+            .collect()
+    }
+
+    pub(crate) fn host_views(&self) -> impl Iterator<Item = HostView<'_>> {
+        self.hosts.iter().map(|(name, host)| {
+            let own = host.address.filter(|_| host.is_connected()).map(|it| (it, &*host.report));
+            let peers = self.peers.values().filter(|it| it.is_connected());
+            let shared = peers.filter_map(|it| it.report.hosts.get(name));
+            let seen = own.or_else(|| shared.map(|(address, it)| (*address, &**it)).next());
+            HostView {
+                name,
+                report: seen.map_or(&*host.report, |(_, report)| report),
+                listed_at: host.listed_at,
+                address: seen.map(|(address, _)| address),
+                is_direct: own.is_some() && !host.is_blocked,
+            }
+        })
     }
 
     /// The gateway of another machine that can call the host.

@@ -175,6 +175,7 @@ impl MachineTasks {
             tokio::select! {
                 () = serving => {}
                 _ = changes.wait_for(|it| it.own.is_none()) => {}
+                () = until_lost(ip) => tracing::warn!(%ip, "this machine has lost its address"),
             }
         }
     }
@@ -182,8 +183,7 @@ impl MachineTasks {
     /// The earlier address is kept while the machine has it, because hosts know that one.
     async fn own_address(&self) -> IpAddr {
         let earlier = self.service.roster.borrow().own.map(|it| it.agent.ip());
-        let earlier =
-            earlier.filter(|ip| !ip.is_loopback() && std::net::UdpSocket::bind((*ip, 0)).is_ok());
+        let earlier = earlier.filter(|ip| !ip.is_loopback() && is_local(*ip));
         if let Some(address) = self.config.address.or(earlier) {
             return address;
         }
@@ -260,11 +260,11 @@ impl MachineTasks {
             findings.retain(|it| !others.contains(it));
             findings.extend(self.service.bridges.identity().findings(identity::now()));
             let unreached = self.service.roster.borrow().unreached_hosts();
-            let edges = self.exchange_edges();
-            let report = own
-                .borrow_and_update()
-                .as_deref()
-                .map(|it| Arc::new(MachineReport { findings, unreached, edges, ..it.clone() }));
+            let (hosts, edges) =
+                (self.service.roster.borrow().hosts_to_share(), self.exchange_edges());
+            let report = own.borrow_and_update().as_deref().map(|it| {
+                Arc::new(MachineReport { findings, unreached, hosts, edges, ..it.clone() })
+            });
             send_if_changed(&self.service.shared, report.clone());
             let roster = &self.service.roster;
             roster.send_if_modified(|it| {
@@ -319,5 +319,17 @@ impl MachineTasks {
             self.service.names.send_if_modified(|names| names.update(&before, &after));
             before = after;
         }
+    }
+}
+
+fn is_local(ip: IpAddr) -> bool {
+    let bound = std::net::UdpSocket::bind((ip, 0));
+    !bound.is_err_and(|error| error.kind() == std::io::ErrorKind::AddrNotAvailable)
+}
+
+/// A listener reports no error when its address goes, as with a new DHCP lease.
+async fn until_lost(ip: IpAddr) {
+    while is_local(ip) {
+        sleep(limits::MACHINE_GRACE).await;
     }
 }

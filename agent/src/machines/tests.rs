@@ -42,7 +42,8 @@ fn report(addresses: &[&str]) -> MachineReport {
 }
 
 fn endpoints(roster: &Roster, own: &MachineReport) -> Vec<String> {
-    let mut registry = Registry { services: own.services.clone(), ..Registry::default() };
+    let (services, stale_sources) = (own.services.clone(), own.stale_sources.clone());
+    let mut registry = Registry { services, stale_sources, ..Registry::default() };
     add_machines(&mut registry, roster);
     let all = registry
         .services
@@ -107,19 +108,90 @@ fn an_older_table_does_not_bring_a_revoked_host_back() {
 
 #[test]
 fn a_new_host_with_a_mistake_does_not_redefine_a_service() {
-    let (mut roster, now) = (roster(), Instant::now());
-    let mut table = Arc::unwrap_or_clone(roster.table.clone());
-    table.hosts.insert(id("a-new"), table.hosts["web"].clone());
-    roster.handle_table(table, &id("own"), Timestamp::from_unix_ms(1));
-    for (name, number, port) in [("web", 1, 80), ("a-new", 2, 8080)] {
-        let service = json!({"ports": [[{"port": port}, 81]], "isUp": true});
-        let report = from_value(json!({"port": 9910, "services": {"shop/db": service}}))
-            .expect("valid test data");
-        roster.hosts.get_mut(name).expect("valid test data").handle_message(
-            [10, 0, 2, number].into(),
-            report,
-            now,
-        );
-    }
+    let mut roster = roster();
+    connect_host(&mut roster, "web", 1, 80);
+    connect_host(&mut roster, "a-new", 2, 8080);
     assert_eq!(endpoints(&roster, &MachineReport::default()), ["via 10.0.2.1:9910"]);
+}
+
+#[test]
+fn a_host_that_reaches_only_another_agent_is_called_through_that_machine() {
+    let (mut other, mut roster, now) = (roster(), roster(), Instant::now());
+    assert!(other.hosts_to_share().is_empty());
+    connect_host(&mut other, "web", 1, 80);
+    let shared = MachineReport { hosts: other.hosts_to_share(), ..MachineReport::default() };
+    connect_peer(&mut roster, from_value(json!(shared)).expect("valid test data"));
+    assert_eq!(endpoints(&roster, &MachineReport::default()), ["via 10.0.0.2:9909"]);
+
+    roster.handle_tick(None, now + Duration::from_secs(60), Timestamp::default());
+    assert_eq!(endpoints(&roster, &MachineReport::default()), [""; 0]);
+    connect_peer(&mut other, MachineReport::default());
+    assert!(other.hosts_to_share().is_empty());
+}
+
+#[test]
+fn a_registration_with_a_mistake_does_not_take_a_service_from_its_hosts() {
+    let cases = [
+        (80, true, &["10.0.1.1", "via 10.0.2.1:9910", "via 10.0.2.2:9910"][..]),
+        (80, false, &["via 10.0.2.1:9910", "via 10.0.2.2:9910"]),
+        (8300, true, &["via 10.0.2.1:9910", "via 10.0.2.2:9910"]),
+    ];
+    for (port, exported, expected) in cases {
+        let mut roster = roster();
+        connect_host(&mut roster, "web", 1, 80);
+        connect_host(&mut roster, "web-2", 2, 80);
+        let mut own = from_source(&["10.0.1.1"], false);
+        for service in own.services.values_mut().map(Arc::make_mut) {
+            (service.ports[0].number, service.exported) = (port, exported);
+        }
+        assert_eq!(endpoints(&roster, &own), expected);
+    }
+    let mut roster = roster();
+    connect_host(&mut roster, "web", 1, 8300);
+    assert_eq!(endpoints(&roster, &from_source(&["10.0.1.1"], false)), ["10.0.1.1"]);
+}
+
+#[test]
+fn a_stale_listing_gives_way_to_another_machines_current_one() {
+    let cases = [
+        ((false, false), &["10.0.1.1", "10.0.1.2"][..]),
+        ((true, false), &["10.0.1.2"]),
+        ((false, true), &["10.0.1.1"]),
+        ((true, true), &["10.0.1.1", "10.0.1.2"]),
+    ];
+    for ((is_own_stale, is_other_stale), expected) in cases {
+        let mut roster = roster();
+        connect_peer(&mut roster, from_source(&["10.0.1.2"], is_other_stale));
+        assert_eq!(endpoints(&roster, &from_source(&["10.0.1.1"], is_own_stale)), expected);
+    }
+}
+
+fn from_source(addresses: &[&str], is_stale: bool) -> MachineReport {
+    let mut report = report(addresses);
+    for service in report.services.values_mut().map(Arc::make_mut) {
+        service.origin = from_value(json!({"source": "a", "name": "db"})).expect("valid test data");
+    }
+    report.stale_sources.extend(is_stale.then(|| "source a".into()));
+    report
+}
+
+fn connect_peer(roster: &mut Roster, report: MachineReport) {
+    let peer = roster.peers.get_mut("peer").expect("valid test data");
+    peer.handle_message([10, 0, 0, 2].into(), Some(report), Instant::now());
+}
+
+/// The host exports `shop/db`, and is listed after the others.
+fn connect_host(roster: &mut Roster, name: &str, number: u8, port: u16) {
+    let mut table = Arc::unwrap_or_clone(roster.table.clone());
+    table.hosts.insert(id(name), table.hosts["web"].clone());
+    roster.handle_table(table, &id("own"), Timestamp::from_unix_ms(number.into()));
+    let port = json!({"port": port, "appProtocol": "tcp"});
+    let service = json!({"ports": [[port, 81]], "export": true, "isUp": true});
+    let report = from_value(json!({"port": 9910, "services": {"shop/db": service}}));
+    let host = roster.hosts.get_mut(name).expect("listed above");
+    host.handle_message(
+        [10, 0, 2, number].into(),
+        report.expect("valid test data"),
+        Instant::now(),
+    );
 }

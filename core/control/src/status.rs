@@ -28,12 +28,15 @@ pub fn federation(
     warnings.extend(liveness::outdated_warnings(&liveness.subscribers, state.format()));
     let clusters = state.clusters().map(|view| {
         let gateways = liveness.count_gateways(view.name, view.gateways);
+        // Those of a deleted gateway machine may still run.
+        let is_grown = state.gateway_machines(view.name).next().is_some();
+        let unused = if is_grown { liveness.count_unreported(view.name, view.gateways) } else { 0 };
         ClusterSummary {
             name: view.name.clone(),
             drained: view.spec.drained,
             agent: liveness.agent_contact(view.name),
-            gateways: count(gateways.total),
-            gateways_live: count(gateways.live),
+            gateways: count(gateways.total.saturating_sub(unused)),
+            gateways_live: count(gateways.live - unused),
             services: count(view.services),
             exports: count(state.export_count(view.name)),
         }

@@ -173,6 +173,20 @@ impl LivenessReport {
         GatewayCount { live: live.count(), total: previous.len() }
     }
 
+    /// Counts the connected gateways that the agent does not report, and that get no calls.
+    pub(crate) fn count_unreported(
+        &self,
+        cluster: &ClusterName,
+        reported: &[GatewayAddress],
+    ) -> usize {
+        let connected = self.subscribers_of(cluster).filter(|it| {
+            it.role == Role::Gateway
+                && it.contact.state == ContactState::Connected
+                && !super::is_replaced(&it.id)
+        });
+        connected.filter(|part| reported.iter().all(|it| it.id != part.id)).count()
+    }
+
     /// Keeps only these clusters, so that components of a removed cluster are not reported missing.
     #[must_use]
     pub fn filter_clusters(mut self, is_member: impl Fn(&ClusterName) -> bool) -> Self {
