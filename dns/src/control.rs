@@ -98,6 +98,7 @@ async fn serve(
         server: server.clone(),
         discovery: config.upstreams.is_none().then_some(discovery),
         is_colocated: config.agent_socket.is_some(),
+        is_local_only: false,
         findings: control.findings.clone(),
     };
 

@@ -79,6 +79,7 @@ impl HostDns {
             server,
             discovery,
             is_colocated: true,
+            is_local_only: true,
             findings: sender,
         };
         tasks.spawn(async {

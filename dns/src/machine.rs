@@ -44,6 +44,8 @@ pub(crate) struct HostMonitor {
     /// Whether the proxy uses the agent's Unix socket, in which case the gateways run on this host
     /// too.
     pub(crate) is_colocated: bool,
+    /// Whether its only clients are on this host, as those of a host proxy are.
+    pub(crate) is_local_only: bool,
     pub(crate) findings: watch::Sender<Vec<Finding>>,
 }
 
@@ -52,6 +54,8 @@ pub(crate) struct HostMonitor {
 struct HostStatus {
     /// `None` if they are configured explicitly.
     resolvers: Option<Vec<SocketAddr>>,
+    /// Whether the host's resolver configuration should name this proxy, and does not.
+    is_bypassed: bool,
     unrouted_v6: Option<UnroutedV6>,
     /// An IPv4 virtual IP that should be routed to this host but is not.
     unrouted_v4: Option<Ipv4Addr>,
@@ -79,12 +83,13 @@ impl HostMonitor {
                 self.zone.current().snapshot.is_some() && self.zone.current().table.is_some();
             let discovery = self.discovery.clone();
             let snapshot = self.zone.current().snapshot.clone();
-            let is_colocated = self.is_colocated;
+            let Self { is_colocated, is_local_only, .. } = self;
             let forwarder = &self.server.forwarder;
             let unreachable = forwarder.is_unreachable().then(|| forwarder.upstreams().to_vec());
             let unreachable = unreachable.unwrap_or_default();
             let routes_file = Path::new(IPV6_ROUTES_FILE);
             let poll = move || HostStatus {
+                is_bypassed: is_local_only && discovery.as_ref().is_some_and(|it| it.is_bypassed()),
                 resolvers: discovery.map(|discovery| discovery.discover_and_persist()),
                 unrouted_v6: snapshot.as_ref().and_then(|it| unrouted_v6(it, routes_file)),
                 unrouted_v4: snapshot.filter(|_| is_colocated).and_then(|it| unrouted_v4(&it)),
@@ -147,6 +152,12 @@ fn findings(id: &InstanceId, status: &HostStatus) -> Vec<Finding> {
         let fix = "let the proxy reach them by UDP and TCP, or list others under `upstreams` in \
              its configuration";
         findings.push(Finding::new("other names", FindingLevel::Failed, text).with_fix(fix));
+    }
+    if status.is_bypassed {
+        let file = resolvers::SYSTEM_FILE;
+        let text = format!("`{file}` does not name the proxy first, so no federated name resolves");
+        let fix = "put `nameserver 127.0.0.1` first, also in the program that writes that file";
+        findings.push(Finding::new("resolver", FindingLevel::Failed, text).with_fix(fix));
     }
     if let Some(address) = status.unrouted_v4 {
         let range = Ipv4Net::new(address, RANGE_BITS_V4).expect("fewer than 32 bits").trunc();

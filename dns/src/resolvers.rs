@@ -58,6 +58,15 @@ impl ResolverDiscovery {
         }
         found
     }
+
+    /// Whether the machine's programs ask other machines first, although they could ask this proxy.
+    /// A resolver on loopback is assumed to forward to it.
+    pub(crate) fn is_bypassed(&self) -> bool {
+        let text = self.files.first().and_then(|path| std::fs::read_to_string(path).ok());
+        let first = parse_resolv_conf(&text.unwrap_or_default()).first().copied();
+        self.own.iter().any(|own| own.port() == PORT)
+            && first.is_some_and(|it| !it.ip().is_loopback() && !is_own(it, &self.own))
+    }
 }
 
 /// Parses `nameserver` lines as glibc and musl do: the keyword starts the line, the address ends at

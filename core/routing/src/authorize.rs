@@ -95,8 +95,8 @@ impl fmt::Display for CallerInfo {
         }
         write!(
             f,
-            " is not a workload known to the agent of `{}`; a registry file lists workloads under \
-             `callers`",
+            " is not a workload known to the agent of `{}`; a registry file or a host's \
+             `host.yaml` lists workloads under `callers`",
             self.cluster
         )
     }

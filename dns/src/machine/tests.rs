@@ -37,6 +37,7 @@ fn findings_include_a_fix() {
         let found = findings(
             &id,
             &HostStatus {
+                is_bypassed: false,
                 resolvers,
                 unrouted_v6: unrouted,
                 unrouted_v4: None,
@@ -51,6 +52,7 @@ fn findings_include_a_fix() {
     let reported = findings(
         &id,
         &HostStatus {
+            is_bypassed: false,
             resolvers: None,
             unrouted_v6: None,
             unrouted_v4: unreached,
@@ -69,6 +71,7 @@ fn unresponsive_resolvers_are_reported() {
     let silent = ["192.0.2.53:53", "192.0.2.54:53"];
     let silent = silent.map(|it| Upstream::from(it.parse::<SocketAddr>().expect("an address")));
     let seen = HostStatus {
+        is_bypassed: false,
         resolvers: None,
         unrouted_v6: None,
         unrouted_v4: None,

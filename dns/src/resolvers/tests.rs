@@ -45,7 +45,9 @@ fn earlier_resolvers_are_retained_if_the_file_names_only_the_proxy() {
     put("system", "nameserver 192.0.2.1\nnameserver fe80::1%7\n");
     let first = addresses(["192.0.2.1:53", "[fe80::1%7]:53"]);
     assert_eq!(places.discover_and_persist(), first);
+    assert!(places.is_bypassed());
     put("system", "nameserver 127.0.0.1\n");
+    assert!(!places.is_bypassed());
     assert_eq!(places.discover_and_persist(), first, "those of before");
     put("system", "");
     assert_eq!(places.discover_and_persist(), first, "the file is being written");

@@ -39,7 +39,9 @@ impl Listeners {
                     self.0.insert(address, (destination, AbortOnDropHandle::new(task)));
                 }
                 Err(error) if error.raw_os_error() == Some(Errno::EAFNOSUPPORT as i32) => {}
-                Err(error) => drop(host.listener_finding.replace(Some(finding(address, &error)))),
+                Err(error) => {
+                    host.listener_finding.replace(Some(finding(host, address, &error)));
+                }
             }
         }
     }
@@ -72,9 +74,12 @@ fn open(address: SocketAddr) -> io::Result<Arc<TcpListener>> {
     )?))
 }
 
-fn finding(address: SocketAddr, error: &io::Error) -> Finding {
+fn finding(host: &HostState, address: SocketAddr, error: &io::Error) -> Finding {
     let text = format!("calls to {address} fail or reach a local server: {error}");
     let fix = match error.kind() == io::ErrorKind::AddrInUse {
+        true if address.port() == host.config.listen.port() => {
+            "give the proxy's `listen` another port"
+        }
         true => "make the server on that port listen on 127.0.0.1, and not on all addresses",
         false => "give the proxy CAP_NET_BIND_SERVICE, and check its limit on open files",
     };

@@ -40,9 +40,10 @@ async fn proxy(host: Rc<HostState>, mut client: TcpStream, header: MachineHeader
         Ok(tracked) => tracked,
         Err(error) => {
             host.admin.count("outbound", if is_refusal(&error) { "refused" } else { "no_gateway" });
-            if host.last_failure.replace(Some((Instant::now(), error.to_string()))).is_none() {
+            if host.last_failure.borrow().is_none() {
                 tracing::warn!(%error, "no gateway accepts a call");
             }
+            host.last_failure.replace(Some((Instant::now(), error)));
             return reset_on_drop(&client);
         }
     };
@@ -73,6 +74,6 @@ async fn open(host: &HostState, header: &MachineHeader) -> io::Result<GatewayCon
     }
 }
 
-fn is_refusal(error: &io::Error) -> bool {
+pub(crate) fn is_refusal(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::PermissionDenied
 }

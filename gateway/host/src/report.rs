@@ -12,6 +12,7 @@ use rialto_wire::probe::probe_tcp;
 use tokio::time::timeout;
 
 use crate::limits;
+use crate::outbound::is_refusal;
 use crate::state::HostState;
 use crate::workloads::Workloads;
 
@@ -74,7 +75,10 @@ fn findings(host: &HostState) -> Vec<Finding> {
     failure.take_if(|(at, _)| at.elapsed() > limits::FAILURE_FINDING_TIME);
     all.extend(failure.as_ref().map(|(_, why)| {
         Finding::new("gateways", FindingLevel::Failed, format!("no gateway accepted a call: {why}"))
-            .with_fix("check the gateway machines, and the firewall before that port")
+            .with_fix(match is_refusal(why) {
+                true => "correct that; this finding ends with the host's next successful call",
+                false => "check the gateway machines, and the firewall before that port",
+            })
     }));
     all
 }

@@ -36,7 +36,7 @@ pub(crate) struct HostState {
     pub(crate) workloads: RefCell<Workloads>,
     pub(crate) grant: RefCell<Option<HostGrant>>,
     /// Why the last call failed, unless one has succeeded since.
-    pub(crate) last_failure: RefCell<Option<(Instant, String)>>,
+    pub(crate) last_failure: RefCell<Option<(Instant, std::io::Error)>>,
     pub(crate) listener_finding: RefCell<Option<Finding>>,
 }
 

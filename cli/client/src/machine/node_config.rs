@@ -188,11 +188,15 @@ pub fn can_bind_dns_port() -> bool {
     UdpSocket::bind((Ipv4Addr::LOCALHOST, 53)).is_ok()
 }
 
-/// This machine's host name, or `node` if that is not a valid instance id.
+/// This machine's host name as an instance id, or `node` if nothing of it is usable.
 pub fn host_instance_id() -> InstanceId {
-    let host = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+    instance_id_of(&fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default())
+}
+
+fn instance_id_of(host: &str) -> InstanceId {
     let first = host.trim().split('.').next().unwrap_or_default().to_lowercase();
-    first.parse().unwrap_or_else(|_| "node".parse().expect("a name"))
+    let label = first.replace(|it: char| !it.is_ascii_alphanumeric(), "-");
+    label.trim_matches('-').parse().unwrap_or_else(|_| "node".parse().expect("a name"))
 }
 
 #[cfg(test)]

@@ -25,6 +25,8 @@ const UNIT_TEXT: &str = include_str!("../../../../deploy/systemd/rialto-node.ser
 const RESOLVED_DROP_IN: &str = "/etc/systemd/resolved.conf.d/rialto.conf";
 pub(super) const RESOLV_CONF: &str = "/etc/resolv.conf";
 const NAMESERVER_LINE: &str = "nameserver 127.0.0.1 # Rialto";
+/// Begins a line that keeps the original of the next one.
+const ORIGINAL_PREFIX: &str = "# `rialto leave` restores: ";
 
 /// The machine's current state.
 #[derive(Debug, Clone)]
@@ -143,10 +145,33 @@ fn resolver_steps(machine: &MachineState, addresses: &NodeAddresses) -> MachineP
         add(write(RESOLVED_DROP_IN, text), why);
         add(PlanStep::Run("systemctl restart systemd-resolved".into()), "");
     } else if addresses.dns_port == 53 && !machine.resolv_conf.contains(NAMESERVER_LINE) {
-        let text = format!("{NAMESERVER_LINE}\n{}", machine.resolv_conf);
+        let text = format!("{NAMESERVER_LINE}\n{}", without_rotation(&machine.resolv_conf));
         add(write(RESOLV_CONF, text), "queries come here first; other names are forwarded");
     }
     plan
+}
+
+/// With `options rotate`, the other name servers would get their share of the federated names.
+fn without_rotation(resolv_conf: &str) -> String {
+    let rewrite = |line: &str| {
+        if !line.starts_with("options") || line.split_whitespace().all(|it| it != "rotate") {
+            return format!("{line}\n");
+        }
+        let rest = Vec::from_iter(line.split_whitespace().filter(|it| *it != "rotate"));
+        format!("{ORIGINAL_PREFIX}{line}\n{}\n", rest.join(" "))
+    };
+    resolv_conf.lines().map(rewrite).collect()
+}
+
+fn original_resolv_conf(resolv_conf: &str) -> String {
+    let mut lines = resolv_conf.lines().filter(|line| *line != NAMESERVER_LINE).peekable();
+    let mut text = String::new();
+    while let Some(line) = lines.next() {
+        let original = line.strip_prefix(ORIGINAL_PREFIX);
+        lines.next_if(|next| original.is_some() && next.starts_with("options"));
+        text.extend([original.unwrap_or(line), "\n"]);
+    }
+    text
 }
 
 /// Removes data and configuration, but keeps a registry file that the user edited.
@@ -157,8 +182,7 @@ pub(super) fn leave(machine: &MachineState) -> MachinePlan {
         add(PlanStep::Remove(RESOLVED_DROP_IN), "");
         add(PlanStep::Run("systemctl restart systemd-resolved".into()), "");
     } else if machine.resolv_conf.contains(NAMESERVER_LINE) {
-        let others = machine.resolv_conf.lines().filter(|line| *line != NAMESERVER_LINE);
-        let text = others.map(|line| format!("{line}\n")).collect();
+        let text = original_resolv_conf(&machine.resolv_conf);
         add(PlanStep::Write { path: RESOLV_CONF, text, is_secret: false }, "names as before");
     }
     if machine.has_systemd {

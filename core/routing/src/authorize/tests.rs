@@ -90,7 +90,8 @@ fn the_denial_of_an_unidentified_caller_names_its_address() {
     assert_eq!(
         refusal.expect("it is refused").text,
         "no ALLOW rule of `b/pages` admits unauthenticated clients, and the caller at 10.1.2.3 is \
-         not a workload known to the agent of `east`; a registry file lists workloads under `callers`"
+         not a workload known to the agent of `east`; a registry file or a host's `host.yaml` \
+         lists workloads under `callers`"
     );
 }
 

@@ -69,7 +69,10 @@ fn join_token_columns() -> Vec<Column> {
         column("ROLE", |item, _| text(&item.spec["role"])),
         column("CLUSTER", |item, _| text(&item.spec["cluster"])),
         column("EXPIRES", |item, _| text(&item.spec["expiresAt"])),
-        column("USED", |item, _| text(&item.spec["usedAt"])),
+        column("USED", |item, _| match item.spec["role"] == "host" {
+            true => "reusable".into(),
+            false => text(&item.spec["usedAt"]),
+        }),
     ]
 }
 
@@ -258,7 +261,7 @@ fn exporters(status: &ServiceStatus) -> String {
 }
 
 fn endpoints(status: &ServiceStatus) -> String {
-    let exported = status.clusters.values().filter(|in_cluster| in_cluster.exported);
+    let exported = status.clusters.values().filter(|it| it.exported && !it.excluded);
     let counts: Vec<_> = exported.map(endpoint_count).collect();
     let known = counts.iter().flatten();
     let (healthy, total) = known.fold((0, 0), |sum, count| (sum.0 + count.0, sum.1 + count.1));

@@ -172,6 +172,17 @@ fn the_plan_works_without_systemd_and_restores_the_resolvers() {
 }
 
 #[test]
+fn name_servers_are_not_rotated_while_the_machine_is_a_member() {
+    let original = "nameserver 10.0.0.2\noptions rotate timeout:1\nsearch example\n";
+    let before = MachineState { has_resolved: false, resolv_conf: original.into(), ..machine() };
+    let resolv_conf = written(&joined(&before, 53), RESOLV_CONF).expect("it is written");
+    let options = Vec::from_iter(resolv_conf.lines().filter(|it| it.starts_with("options")));
+    assert_eq!(options, ["options timeout:1"]);
+    let after = MachineState { resolv_conf, ..before };
+    assert_eq!(written(&leave(&after), RESOLV_CONF).as_deref(), Some(original));
+}
+
+#[test]
 fn an_existing_registry_file_is_preserved() {
     let machine = MachineState { registry: Some("services: [theirs]".into()), ..machine() };
     for plan in [joined(&machine, 53), leave(&machine)] {
