@@ -273,7 +273,11 @@ def test_a_boundary_holds_for_relays(site):
         site.serve(site.join("lyon", "eu", 0.02), "relayed")
         address = site.address("relayed")
         wait_for("the relay", lambda: post(address).status == 200)
-        with site.applied(policy("FailoverPolicy", "relayed", sameRegion=True)):
+        restriction = policy("FailoverPolicy", "relayed", sameRegion=True)
+        plan = ["plan", "-f", site.federation.file_of([restriction])]
+        warning = "a relay beyond the boundary"
+        wait_for("the plan", lambda: post(address) and warning in site.federation.rialto(*plan))
+        with site.applied(restriction):
             assert "passes the relay `ohio`" in post(address).text
             site.federation.apply([site.berlin.resource(relay=True)])
             wait_for("the allowed relay", lambda: post(address).status == 200)

@@ -386,7 +386,7 @@ pub struct DrainResult {
     pub revision: Revision,
     /// Services whose traffic leaves (or comes back to) the cluster.
     pub moved: Vec<crate::id::ServiceName>,
-    /// Services that exist only in this cluster, which keeps serving them.
+    /// Services that no other cluster may serve, so that this one keeps serving them.
     pub kept: Vec<crate::id::ServiceName>,
     /// The cluster was already in the requested state.
     #[serde(default)]

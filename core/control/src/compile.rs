@@ -111,7 +111,7 @@ fn compile_failover(
         }
     }
     let entry = chosen.map_or_else(default_failover, |(entry, _)| entry);
-    FailoverEntry { boundaries: boundary::compile(state, service), ..entry }
+    FailoverEntry { boundaries: state.boundaries(service), ..entry }
 }
 
 /// Collects the problems that can be found in each object on its own.

@@ -217,3 +217,6 @@ pub(crate) const DUPLICATE_AGENT_TTL: Duration = Duration::from_secs(15);
 
 /// Machines of all fleets. Control plane nodes exchange their states in one message.
 pub(crate) const HOSTS_MAX: usize = 20_000;
+
+/// The services that a warning about a Guardrail names; `rialto check` lists them all.
+pub(crate) const STRANDED_NAMES_MAX: usize = 5;

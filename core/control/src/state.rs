@@ -45,6 +45,7 @@ pub mod rotation;
 pub mod traffic;
 pub mod trust;
 
+mod boundaries;
 mod budget;
 mod cluster;
 mod copy_on_write;

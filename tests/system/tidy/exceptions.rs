@@ -4,8 +4,10 @@
 pub(super) const LONG_FILES: &[(&str, &str)] = &[];
 
 /// Functions over 70 lines.
-pub(super) const LONG_FUNCTIONS: &[(&str, &str)] =
-    &[("cli/client/src/codes.rs: hint_for", "a table with one row for each error code")];
+pub(super) const LONG_FUNCTIONS: &[(&str, &str)] = &[
+    ("cli/client/src/codes.rs: hint_for", "a table with one row for each error code"),
+    ("core/insight/src/plan/caveats.rs: text", "a table with one sentence for each limitation"),
+];
 
 /// Test and benchmark files that may sleep.
 pub(super) const WAITS: &[(&str, &str)] = &[

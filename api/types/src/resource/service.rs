@@ -287,6 +287,9 @@ pub struct ServiceStatus {
     /// The Guardrails that apply to the service, from the widest scope to the narrowest.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub guardrails: Vec<ResourceName>,
+    /// Each `only` and `sameRegion` that applies, as a sentence.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub boundaries: Vec<String>,
     #[serde(default, skip_serializing_if = "StatefulStatus::is_empty")]
     pub stateful: StatefulStatus,
 }
@@ -350,6 +353,9 @@ pub struct ServiceInCluster {
     /// Who exports it: `bridge` (a ServiceExport) or the cluster's own registry.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub exported_by: Option<Owner>,
+    /// Whether an `only` keeps all calls away from this cluster.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub excluded: bool,
     /// The endpoint counts that the agent last reported, per port; absent when Unknown.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub endpoints: Vec<EndpointCount>,

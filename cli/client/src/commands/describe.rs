@@ -261,6 +261,7 @@ fn render_service(document: &Document, style: Style) -> String {
     if let Some(pinning) = &status.stateful.pinning {
         text.push_str(&format!("  {:<10} disabled: {pinning}\n", "failover"));
     }
+    text.extend(status.boundaries.iter().map(|it| format!("  {:<10} {it}\n", "boundary")));
     for port in &status.not_carried {
         text.push_str(&format!("  {} {port}\n", style.warning("!")));
     }
@@ -274,6 +275,7 @@ fn render_service(document: &Document, style: Style) -> String {
         table.add_row(vec![
             name.to_string(),
             match in_cluster.exported {
+                true if in_cluster.excluded => "not allowed".into(),
                 true => "yes".into(),
                 false if status.refused_exports.contains(name) => "refused".into(),
                 false => "no".into(),

@@ -191,7 +191,7 @@ fn drain_text(result: &DrainResult, dry_run: bool) -> String {
     }
     if *drained && !kept.is_empty() {
         text.push_str(&format!(
-            "  still served there, as no other cluster has them: {}\n",
+            "  still served there, as no other cluster may serve them: {}\n",
             join_names(kept)
         ));
     }

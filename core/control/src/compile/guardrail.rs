@@ -12,7 +12,6 @@ use rialto_types::snapshot::{
     TrafficEntry, guardrail_as_policy,
 };
 
-use super::boundary;
 use super::traffic::compile_limit;
 use crate::state::State;
 
@@ -22,14 +21,12 @@ pub(super) fn add_access(
     entry: Option<AccessEntry>,
 ) -> Option<AccessEntry> {
     // The entry disappears with the service and its policies.
-    if entry.is_none()
-        && !state.has_service(service)
-        && boundary::of_policies(state, service).next().is_none()
+    if entry.is_none() && !state.has_service(service) && state.policy_boundaries(service).is_empty()
     {
         return None;
     }
     let tenant = state.workspace_of(&service.namespace).and_then(|it| state.tenant_of(it));
-    let boundaries = boundary::compile(state, service);
+    let boundaries = state.boundaries(service);
     let mut guardrails = AccessGuardrails { boundaries, ..AccessGuardrails::default() };
     for (name, spec) in state.guardrails_in(&state.scope_of(&service.namespace)) {
         guardrails.exposure.extend(exposure(state, name, spec, tenant.is_some()));

@@ -33,6 +33,7 @@ pub fn find(state: &State, resource: &Resource) -> Vec<Problem> {
     routes::check_weights(resource, &mut problems);
     weights::check(state, resource, &mut problems);
     boundary::check(state, resource, &mut problems);
+    boundary::check_guardrail(state, resource, &mut problems);
     access::check_operations(state, resource, &mut problems);
     access::check_empty_rules(state, resource, &mut problems);
     access::check_cookies(state, resource, &mut problems);

@@ -24,8 +24,8 @@ use rialto_types::snapshot::{
 };
 
 use super::{
-    access, boundary, budget, check_objects, cluster_entry, compile_failover, guardrail,
-    merge_exports, routes, traffic, weights,
+    access, budget, check_objects, cluster_entry, compile_failover, guardrail, merge_exports,
+    routes, traffic, weights,
 };
 use crate::state::catalog::merge::Definition;
 use crate::state::catalog::vip;
@@ -471,9 +471,8 @@ impl ServiceAddresses {
         let CompiledService { name, definition, .. } = service;
         let virtual_ips =
             if definition.headless { Vec::new() } else { state.virtual_ips(name, cluster) };
-        let is_forbidden = |to: &&ClusterName| {
-            !boundary::allows(state, &service.failover.boundaries, (cluster, to))
-        };
+        let is_forbidden =
+            |to: &&ClusterName| !state.is_within(&service.failover.boundaries, (cluster, to));
         let forbidden = match definition.headless {
             true => definition.clusters.keys().filter(is_forbidden).cloned().collect(),
             false => Vec::new(),

@@ -203,11 +203,13 @@ fn an_agent_that_never_connected_is_unknown_and_reports_no_health() {
             direct_access: None,
             direct_access_exceptions: Vec::new(),
             exported: true,
+            excluded: false,
             exported_by: None,
             origin: None,
             endpoints: Vec::new(),
         };
         let mut status = ServiceStatus {
+            boundaries: Vec::new(),
             aliases: Vec::new(),
             external_host: None,
             dns_name: String::new(),

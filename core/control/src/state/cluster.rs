@@ -131,10 +131,17 @@ impl State {
         let mut moved = Vec::new();
         let mut kept = Vec::new();
         for (service, definition) in exported {
+            let boundaries = self.boundaries(service);
+            if !self.is_within(&boundaries, (cluster, cluster)) {
+                continue;
+            }
             let takes_over = |other: &ClusterName| {
-                other != cluster && self.cluster_spec(other).is_some_and(|spec| !spec.drained)
+                other != cluster
+                    && self.cluster_spec(other).is_some_and(|spec| !spec.drained)
+                    && self.is_within(&boundaries, (cluster, other))
             };
-            let elsewhere = definition.clusters.keys().any(takes_over);
+            let elsewhere =
+                self.pinning(service).is_none() && definition.clusters.keys().any(takes_over);
             if elsewhere { &mut moved } else { &mut kept }.push(service.clone());
         }
         (moved, kept)

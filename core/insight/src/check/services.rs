@@ -48,7 +48,7 @@ pub(super) fn check_services(
             impact.services += 1;
             impact.unserved += usize::from(is_pinned || !serving.may_be_served());
         }
-        findings.extend(serving.check(name, is_pinned));
+        findings.extend(serving.check(name, status).or_else(|| stranded(name, status)));
         // With no healthy endpoint, failing requests need no finding of their own.
         let row = failing.remove(name);
         let is_dead = serving.healthy.is_empty() && !serving.dead.is_empty();
@@ -89,6 +89,16 @@ fn summary(count: usize, exported: usize, rows: &[ServiceRow]) -> CheckOutcome {
     };
     let level = if unhealthy.is_empty() { Level::Good } else { Level::Skipped };
     CheckOutcome::new(SERVICES, level, format!("{services}, {text}"))
+}
+
+fn stranded(name: &str, status: &ServiceStatus) -> Option<CheckOutcome> {
+    let mut exporters = status.clusters.values().filter(|it| it.exported).peekable();
+    if exporters.peek().is_none() || exporters.any(|it| !it.excluded) {
+        return None;
+    }
+    let text = format!("{name}: no allowed cluster exports it; {}", status.boundaries.join("; "));
+    let finding = CheckOutcome::new(SERVICES, Level::Failed, text).with_cause("no allowed cluster");
+    Some(finding.with_code(Code::NoHealthyEndpoint).with_fix("export it in an allowed cluster"))
 }
 
 /// Endpoints may pass their health checks and still fail their callers.
@@ -167,7 +177,9 @@ struct ExportHealth<'a> {
 impl<'a> ExportHealth<'a> {
     fn from_status(status: &'a ServiceStatus, gateways: &GatewaysByCluster) -> Self {
         let mut serving = Self::default();
-        for (cluster, inside) in status.clusters.iter().filter(|(_, inside)| inside.exported) {
+        for (cluster, inside) in
+            status.clusters.iter().filter(|(_, it)| it.exported && !it.excluded)
+        {
             match endpoint_count(inside) {
                 Some((0, total)) => serving.dead.push((cluster, total)),
                 Some(_) => match gateways.get(cluster) {
@@ -189,7 +201,8 @@ impl<'a> ExportHealth<'a> {
         !(self.healthy.is_empty() && self.unknown.is_empty() && self.unconfirmed.is_empty())
     }
 
-    fn check(&self, name: &str, is_pinned: bool) -> Option<CheckOutcome> {
+    fn check(&self, name: &str, status: &ServiceStatus) -> Option<CheckOutcome> {
+        let is_pinned = status.stateful.pinning.is_some();
         let Self { healthy, dead, unknown, no_gateway, .. } = self;
         if dead.is_empty() {
             return None;
@@ -209,6 +222,7 @@ impl<'a> ExportHealth<'a> {
             let level = if is_pinned { Level::Failed } else { Level::Warning };
             (level, format!("{name}: no healthy endpoint in {dead}; {others}"))
         };
+        let text = status.boundaries.iter().fold(text, |text, it| format!("{text}; {it}"));
         let fix = format!("`rialto describe service {name}` says where it should run, and why not");
         let clusters: Vec<&str> = dead.iter().map(|(cluster, _)| cluster.as_str()).collect();
         let cause = format!("no healthy endpoint in {}", clusters.join(", "));

@@ -23,6 +23,8 @@ pub(super) enum Limitation {
     NewCertificates,
     NewAuthorizer,
     OtherRequests,
+    Spillover,
+    ForbiddenRelay,
     IdleConnections,
     IdleCallers,
     NoTraffic,
@@ -58,7 +60,9 @@ impl Limitation {
             | Self::NewTokens
             | Self::NewCertificates
             | Self::NewAuthorizer
-            | Self::OtherRequests => CaveatKind::Incomplete,
+            | Self::OtherRequests
+            | Self::Spillover
+            | Self::ForbiddenRelay => CaveatKind::Incomplete,
             Self::IdleConnections | Self::NoTraffic | Self::Headless => CaveatKind::NoTraffic,
             Self::IdleCallers
             | Self::NamedEndpoints
@@ -96,6 +100,14 @@ impl Limitation {
             Self::OtherRequests => {
                 "Requests with certain methods, paths or headers would fail, and metrics do not \
                  record whether any are sent, for"
+            }
+            Self::Spillover => {
+                "Requests may be spilling over by reported load, which is not predicted, so a \
+                 cluster may get more than it can serve, for"
+            }
+            Self::ForbiddenRelay => {
+                "Calls pass a relay beyond the boundary, and fail unless an allowed relay takes \
+                 over, for"
             }
             Self::IdleConnections => {
                 "Access narrows, which also closes idle connections; those are not observed for"

@@ -109,6 +109,8 @@ pub(super) struct ObservedHealth {
     pub(super) stale: BTreeSet<ClusterName>,
     /// Those of them to which no gateway reports a connection either.
     pub(super) unreachable: BTreeSet<ClusterName>,
+    /// The clusters that relay between two others.
+    pub(super) relays: BTreeMap<(ClusterName, ClusterName), BTreeSet<ClusterName>>,
     pub(super) now: Instant,
 }
 
@@ -137,7 +139,16 @@ impl ObservedHealth {
                 unreachable.remove(&link.to);
             }
         }
-        Self { summaries, stale, unreachable, now: observations.now }
+        let mut relays: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
+        if state.clusters().any(|it| it.spec.relay) {
+            for link in observations.traffic.links(observations.over) {
+                let Some(relay) = link.relay.filter(|_| link.connections > 0) else { continue };
+                for pair in [(link.from.clone(), link.to.clone()), (link.to, link.from)] {
+                    relays.entry(pair).or_default().insert(relay.clone());
+                }
+            }
+        }
+        Self { summaries, stale, unreachable, relays, now: observations.now }
     }
 
     /// The summaries of a service's ports in one cluster.

@@ -152,9 +152,18 @@ impl<'a> Report<'a> {
             let (service, from) = key;
             let old = before.flows.get(key).unwrap_or(&none);
             if self.deviates(key, old) {
-                self.note(Limitation::Deviation, service);
+                let policy = self.before.snapshot.traffic.get(service);
+                match policy.and_then(|it| it.balancing.as_ref()?.value.spillover_above()) {
+                    Some(_) => self.note(Limitation::Spillover, service),
+                    None => self.note(Limitation::Deviation, service),
+                }
             }
             let new = after.flows.get(key).unwrap_or(&none);
+            if new.served.keys().any(|(backend, to)| {
+                self.after.needs_forbidden_relay((service, from), (backend, to))
+            }) {
+                self.note(Limitation::ForbiddenRelay, service);
+            }
             if self.readable.contains(service) {
                 self.add_transfers(key, [old, new]);
             }
@@ -232,9 +241,11 @@ impl<'a> Report<'a> {
             let [old, new] = [self.before, self.after]
                 .map(|it| it.snapshot.clusters.get(from).zip(it.snapshot.clusters.get(to)));
             let leaves_region = old.iter().chain(&new).any(|(from, to)| from.region != to.region);
-            let [old, new] = [old, new].map(|ends| ends.and_then(|(from, to)| from.price_to(to)));
+            // A cluster that is added or deleted has its price on the other side only.
+            let [old, new] = [old.or(new), new.or(old)]
+                .map(|ends| ends.and_then(|(from, to)| from.price_to(to)));
             let is_charged = old.iter().chain(&new).any(|price| *price != Price::FREE);
-            let prices = old.or(new).zip(new.or(old));
+            let prices = old.zip(new);
             let cost_per_month =
                 prices.map(|(old, new)| change(old.per_month(*before), new.per_month(*after)));
             let bytes_per_second = change(before.round(), after.round());

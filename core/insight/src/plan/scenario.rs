@@ -6,6 +6,7 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use rialto_control::compile::Compilation;
+use rialto_routing::choose::boundary;
 use rialto_routing::choose::shares::RoutedBackend;
 use rialto_routing::health::{Health, HealthEvent, PeerRef};
 use rialto_types::id::{ClusterName, ServiceName};
@@ -72,14 +73,16 @@ impl<'a> Scenario<'a> {
         self.snapshot.clusters.contains_key(cluster) && !self.lost.contains(cluster)
     }
 
-    /// The remaining clusters that export a service, unless they report no healthy endpoint.
+    /// The remaining clusters that export a service and may serve it, unless they report no
+    /// healthy endpoint.
     pub(super) fn hosts(&self, service: &ServiceName) -> BTreeSet<&ClusterName> {
         let has_endpoints = |cluster: &&ClusterName| {
             let ports = self.observed.of(service, cluster);
             ports.is_empty() || ports.iter().any(|port| port.healthy > 0)
         };
+        let is_excluded = self.compilation.state().exclusion(service);
         self.exporters(service)
-            .filter(|it| !self.lost.contains(*it))
+            .filter(|it| !self.lost.contains(*it) && !is_excluded(it))
             .filter(has_endpoints)
             .collect()
     }
@@ -89,6 +92,20 @@ impl<'a> Scenario<'a> {
         service: &ServiceName,
     ) -> impl Iterator<Item = &'s ClusterName> {
         self.snapshot.services.get(service).into_iter().flat_map(|entry| entry.clusters.keys())
+    }
+
+    /// Whether calls to a service pass a relay beyond its boundary on their way to a backend.
+    pub(super) fn needs_forbidden_relay(
+        &self,
+        (service, from): (&ServiceName, &ClusterName),
+        (backend, to): (&ServiceName, &ClusterName),
+    ) -> bool {
+        let relays = self.observed.relays.get(&(from.clone(), to.clone())).into_iter().flatten();
+        let boundaries = [service, backend].map(|it| boundary::of(&self.snapshot, it));
+        let mut calls = relays.map(|relay| (from, relay));
+        calls.any(|it| {
+            boundary::crossed(&self.snapshot, boundaries.into_iter().flatten(), it).is_some()
+        })
     }
 
     /// A service and all that can get its calls: backends, a fallback, and the fallback's backends.

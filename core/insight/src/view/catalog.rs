@@ -33,6 +33,8 @@ pub struct CatalogService {
 pub struct ServicePresence {
     /// `None` if the cluster does not export it.
     pub exported_by: Option<Owner>,
+    /// Whether an `only` keeps all calls away from the cluster.
+    pub(super) is_excluded: bool,
     /// The ports of the merged definition that this cluster serves.
     pub ports: Vec<u16>,
     pub(super) origin: Option<Box<ServiceOrigin>>,
@@ -58,7 +60,7 @@ impl Catalog {
         let mut services = before.services.clone();
         let changed: BTreeSet<ServiceName> = match diff.owners {
             true => state.services().chain(before.services.keys()).cloned().collect(),
-            false => diff.services,
+            false => &diff.services | &diff.failover,
         };
         for name in changed {
             match catalog_service(state, &name) {
@@ -100,13 +102,14 @@ fn catalog_service(state: &State, name: &ServiceName) -> Option<CatalogService> 
     if owners.is_empty() {
         return None;
     }
-    let udp = definition.udp_ports();
+    let (udp, is_excluded) = (definition.udp_ports(), state.exclusion(name));
     let presences = owners.into_iter().map(|(cluster, exported_by)| {
         let mut ports = definition.clusters.get(cluster).cloned().unwrap_or_default();
         let served = udp.iter().filter(|port| port.clusters.contains(cluster));
         ports.extend(served.map(|port| port.port.get()));
         let origin = state.service_origin(name, cluster).cloned().map(Box::new);
-        (cluster.clone(), ServicePresence { exported_by, ports, origin })
+        let is_excluded = is_excluded(cluster);
+        (cluster.clone(), ServicePresence { exported_by, is_excluded, ports, origin })
     });
     Some(CatalogService {
         workspace: state.workspace_of(&name.namespace).cloned(),

@@ -271,6 +271,7 @@ fn cluster_cells<'a>(
         ClusterCell {
             cluster,
             is_exported: presence.exported_by.is_some(),
+            is_excluded: presence.is_excluded,
             is_drained: catalog.clusters.get(cluster).is_some_and(|cluster| cluster.is_drained),
             is_agent_connected: health.is_some_and(|health| is_connected(&health.agent.contact)),
             is_source_failing: source

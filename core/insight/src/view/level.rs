@@ -15,6 +15,8 @@ use crate::limits;
 pub(super) struct ClusterCell<'a> {
     pub(super) cluster: &'a ClusterName,
     pub(super) is_exported: bool,
+    /// An `only` keeps all calls away from the cluster.
+    pub(super) is_excluded: bool,
     pub(super) is_drained: bool,
     pub(super) is_agent_connected: bool,
     /// The agent cannot read the registry that has the service, so its endpoints may have changed.
@@ -28,7 +30,7 @@ pub(super) struct ClusterCell<'a> {
 
 impl ClusterCell<'_> {
     pub(super) fn level(&self) -> Level {
-        match (self.is_exported, self.is_drained) {
+        match (self.is_exported && !self.is_excluded, self.is_drained) {
             // An edge calls the services of its own cluster without an export.
             (false, _) => self.calls.error_level().map_or(Level::Idle, |(level, _)| level),
             (true, true) => Level::Draining,
@@ -45,6 +47,9 @@ impl ClusterCell<'_> {
 
     /// A short description of what is wrong, if anything is.
     pub(super) fn problem(&self) -> Option<String> {
+        if self.is_exported && self.is_excluded {
+            return Some("not allowed to serve it".into());
+        }
         let endpoints = self.shortfall().filter(|_| self.is_exported && self.is_agent_connected);
         let calls = self.calls.error_level().map(|(_, text)| text);
         let problems: Vec<String> = endpoints.into_iter().chain(calls).collect();
@@ -192,9 +197,14 @@ fn cluster_error_level(cells: &[ClusterCell<'_>]) -> Option<(Level, String)> {
 /// The level from endpoint health alone. As in load balancing, drained clusters count only if no
 /// other cluster exports the service.
 fn level_by_endpoints(cells: &[ClusterCell<'_>]) -> (Level, String) {
-    let exporters: Vec<&ClusterCell<'_>> = cells.iter().filter(|cell| cell.is_exported).collect();
+    let mut exporters: Vec<&ClusterCell<'_>> =
+        cells.iter().filter(|cell| cell.is_exported).collect();
     if exporters.is_empty() {
         return (Level::Idle, "no cluster exports it".into());
+    }
+    exporters.retain(|cell| !cell.is_excluded);
+    if exporters.is_empty() {
+        return (Level::Failing, "no allowed cluster exports it".into());
     }
     let serving: Vec<&ClusterCell<'_>> =
         exporters.iter().copied().filter(|c| !c.is_drained).collect();

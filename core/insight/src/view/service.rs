@@ -166,6 +166,7 @@ impl FederationView {
                 let cell = ClusterCell {
                     cluster,
                     is_exported: in_cluster.exported,
+                    is_excluded: in_cluster.excluded,
                     is_drained: cluster_of.is_some_and(|cluster| cluster.is_drained),
                     is_agent_connected: self.is_agent_connected(cluster),
                     is_source_failing: source_problem.is_some(),

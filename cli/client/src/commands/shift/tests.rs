@@ -37,7 +37,7 @@ fn drain_shows_what_moves_what_stays_and_how_to_undo_it() {
     expect![[r#"
         cluster west is drained at revision 1.9
           traffic of 2 services leaves it: books/details, books/reviews
-          still served there, as no other cluster has them: books/ratings
+          still served there, as no other cluster may serve them: books/ratings
         next: `rialto undrain west` brings the traffic back
     "#]]
     .assert_eq(&drain_text(&result, false));

@@ -8,7 +8,7 @@ use rialto_types::resource::naming::HostEntry;
 use rialto_types::snapshot::{FallbackEntry, Snapshot, SnapshotEntry};
 
 use super::{Compilation, CompiledService, ServiceAddresses, service_entry};
-use crate::compile::{boundary, guardrail, traffic};
+use crate::compile::{guardrail, traffic};
 use crate::state::State;
 
 impl Compilation {
@@ -47,7 +47,7 @@ impl Compilation {
         };
         let mut entry = service_entry(&service, &ServiceAddresses::default());
         entry.headless = None;
-        entry.failover.boundaries = boundary::compile(state, name);
+        entry.failover.boundaries = state.boundaries(name);
         (!holders.is_empty()).then_some(SnapshotEntry::Service(entry))
     }
 

@@ -12,7 +12,6 @@ use rialto_types::resource::cluster::ImportMode;
 use rialto_types::snapshot::SnapshotEntry;
 
 use super::Compilation;
-use crate::compile::boundary;
 use crate::state::ClusterView;
 
 impl Compilation {
@@ -37,8 +36,7 @@ impl Compilation {
     pub(super) fn edges_need(&self, cluster: &ClusterView<'_>, service: &ServiceName) -> bool {
         let has_policy = || match self.access.get(service).map(|it| &*it.entry) {
             Some(SnapshotEntry::Access(entry)) => {
-                !entry.policies.is_empty()
-                    || boundary::of_policies(&self.state, service).next().is_some()
+                !entry.policies.is_empty() || !self.state.policy_boundaries(service).is_empty()
             }
             Some(_) | None => false,
         };

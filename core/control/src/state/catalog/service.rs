@@ -37,6 +37,7 @@ impl State {
             return None;
         }
         let (holders, definition) = self.clusters_and_definition(service);
+        let boundaries = self.boundaries(service);
         let clusters = holders.into_iter().map(|(cluster, exported_by)| {
             let exported = exported_by.is_some();
             let origin = self.service_origin(service, cluster).cloned();
@@ -44,6 +45,7 @@ impl State {
             let inside = ServiceInCluster {
                 exported,
                 exported_by,
+                excluded: !self.is_within(&boundaries, (cluster, cluster)),
                 endpoints: Vec::new(),
                 origin,
                 direct_access: denial.map(|_| self.untested_direct_access(cluster)),
@@ -71,6 +73,7 @@ impl State {
             conflicts,
             refused_exports: self.refused_exports(service),
             guardrails: self.guardrail_names(&service.namespace),
+            boundaries: boundaries.iter().map(ToString::to_string).collect(),
             stateful: self.stateful_status(service, &definition),
         })
     }

@@ -19,6 +19,7 @@ fn transcripts() {
         move |line: &str| match line {
             "exports" => check_group(&fixture, "export grants"),
             "statements" => check_group(&fixture, "statements"),
+            "services" => check_group(&fixture, "services"),
             "stateful check" => check_group(&fixture, "stateful services"),
             _ => fixture.run(line),
         }

@@ -21,6 +21,7 @@ fn endpoints_from_a_registry_that_cannot_be_read_are_unknown() {
     let cell = ClusterCell {
         cluster: &"vms".parse().expect("a name"),
         is_exported: true,
+        is_excluded: false,
         is_drained: false,
         is_agent_connected: true,
         is_source_failing: true,
