@@ -381,5 +381,5 @@ def test_a_running_gateway_machine_announces_a_new_address(fleet):
     old, new = machine.address, f"{SUBNET}.200"
     machine.shell(f"ip address del {old}/24 dev eth0; ip address add {new}/24 dev eth0")
     wait_for("the new address", lambda: new in fleet.rialto("get", "hosts"))
-    wait_for("its hosts", lambda: f"agent={new}" in (fleet.web.home / "node.log").read_text())
+    wait_for("its hosts", lambda: f"{new}:9908" in (fleet.web.home / "node.log").read_text())
     fleet.remove(machine)
