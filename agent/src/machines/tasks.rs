@@ -260,8 +260,8 @@ impl MachineTasks {
             findings.retain(|it| !others.contains(it));
             findings.extend(self.service.bridges.identity().findings(identity::now()));
             let unreached = self.service.roster.borrow().unreached_hosts();
-            let (hosts, edges) =
-                (self.service.roster.borrow().hosts_to_share(), self.exchange_edges());
+            let hosts = self.service.roster.borrow().hosts_to_share();
+            let edges = self.exchange_edges();
             let report = own.borrow_and_update().as_deref().map(|it| {
                 Arc::new(MachineReport { findings, unreached, hosts, edges, ..it.clone() })
             });
