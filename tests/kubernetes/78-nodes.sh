@@ -59,13 +59,17 @@ spread_components() {
       pod=$(pods_on "$config" "$other" "$part" | sed 1d)
       [ -z "$pod" ] || k "$config" --namespace rialto delete "$pod" >/dev/null
     done
-    # Its replacement is the standby.
-    [ "$node" != "$first" ] || k "$config" --namespace rialto delete "$(pods_on "$config" "$first" agent)" >/dev/null
     are_ready "$config"
     k "$config" uncordon "$other" >/dev/null
   done
+  # A replacement could win the Lease, so none may start until the other agent has it.
+  k "$config" cordon "$first" "$first-2" >/dev/null
+  k "$config" --namespace rialto delete "$(pods_on "$config" "$first" agent)" >/dev/null
   until_has "$(pods_on "$config" "$first-2" agent)" \
     k "$config" --namespace rialto get lease rialto-agent -o 'jsonpath=pod/{.spec.holderIdentity}'
+  k "$config" uncordon "$first" >/dev/null
+  are_ready "$config"
+  k "$config" uncordon "$first-2" >/dev/null
 }
 
 for config in "$EAST" "$WEST"; do k "$config" create namespace nodes >/dev/null; done
