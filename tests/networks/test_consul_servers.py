@@ -31,6 +31,11 @@ def leader(host: str) -> str:
     return str(request(url(host), "GET", "status/leader")).partition(":")[0]
 
 
+def voters() -> int:
+    servers = request(url(SERVERS[0]), "GET", "operator/raft/configuration")["Servers"]
+    return sum(it["Voter"] for it in servers)
+
+
 def register(host: str, name: str, port: int, node: str = "vm") -> None:
     service = {"Service": name, "Port": port, "Tags": EXPORTED}
     entry = {"Node": node, "Address": "127.0.0.1", "Service": service}
@@ -124,6 +129,8 @@ def test_an_entry_expires_with_its_machine_and_returns(estate: Estate) -> None:
 
 @pytest.mark.parametrize("asks_leader", [True, False])
 def test_changes_are_followed_after_the_leader_hangs(estate: Estate, asks_leader: bool) -> None:
+    # Consul removes a server that has hung, and lets it vote again only after some time.
+    wait_for("three voters", lambda: voters() == len(SERVERS))
     first = wait_for("a leader", lambda: leader(SERVERS[0]))
     others = [it for it in SERVERS if it != first]
     estate.start_fleet([first, *others] if asks_leader else [*others, first])
