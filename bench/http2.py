@@ -21,9 +21,10 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator
+from pathlib import Path
 
 import udp
-from kit import processes, turns
+from kit import processes, tools, turns
 
 SINK = udp.text(udp.SINK)
 # Of each pair's source and destination proxy.
@@ -128,9 +129,7 @@ def served(output: str) -> int:
 
 def grpc_go(work: str) -> tuple[list, Client]:
     """Builds the tests' Go programs. Returns the origin's commands, and the client."""
-    program = f"{work}/grpc-go"
-    source = f"{udp.HERE}/../tests/programs/go"
-    subprocess.run(["go", "build", "-C", source, "-buildvcs=false", "-o", program, "."], check=True)
+    program = tools.go_programs(Path(work))
 
     def call(address: str, requests: int) -> processes.Command:
         return [program, "grpc-load", address, requests]

@@ -18,7 +18,19 @@ from pathlib import Path
 from typing import NamedTuple
 
 from kit import interrupts, tools
-from kit.cases import dns, edge, etcd, failover, limits, short_path, tls, wan, writes
+from kit.cases import (
+    dns,
+    edge,
+    etcd,
+    failover,
+    limits,
+    short_path,
+    thrift,
+    tls,
+    wan,
+    wasm_filter,
+    writes,
+)
 from kit.options import Options, parse
 from kit.processes import LOAD_CORE, PEER_CORE, capture, require
 from kit.results import NOT_READY, Rows, log, medians
@@ -41,6 +53,8 @@ CASES = {
     "wan-far": Case(partial(wan.run, wan.FAR), "ip sysctl"),
     "edge": Case(edge.run, "nginx h2load", needs_tools=False),
     "tls": Case(tls.run, "nginx haproxy"),
+    "thrift": Case(thrift.run, "go", needs_tools=False),
+    "filter": Case(wasm_filter.run, "nginx h2load", needs_tools=False),
     "etcd": Case(etcd.run, "etcd etcdctl h2load"),
     "writes": Case(writes.run, "etcd etcdctl h2load"),
     "dns": Case(dns.run, "dnsperf unbound dnsmasq named pdns_recursor knotd nsd"),

@@ -49,6 +49,17 @@ def edge(text: str, key: str, goal: str = "<") -> Figure:
     return Figure(f"edge: {text}", "edge", "rialto", key, goal, ("haproxy",))
 
 
+def wasm_filter(place: str) -> list[Figure]:
+    return [
+        Figure(f"{place}'s filter: {text}", "filter", "rialto", f"{place}_{key}", goal)
+        for text, key, goal in (
+            ("CPU µs per request", "cpu_us", "<= 1.0"),
+            ("the same without the filter", "plain_us", "<"),
+            ("the difference", "added_us", "<"),
+        )
+    ]
+
+
 def dns(key: str, goal: str = "<") -> Figure:
     return Figure(f"DNS, {key}: CPU µs per query", "dns", "rialto", key, goal)
 
@@ -96,6 +107,9 @@ FIGURES = [
     edge("CPU µs per new TLS connection", "conn_cpu_us"),
     edge("memory after the load, MB", "rss_loaded_mb"),
     Figure("TLS on all three hops: CPU µs per request", "tls", "rialto", "cpu_us", "<= 1.0"),
+    Figure("Thrift: CPU µs per call", "thrift", "rialto", "cpu_us", "<= 1.0"),
+    *wasm_filter("service"),
+    *wasm_filter("edge"),
     Figure("UDP, 100 bytes: datagrams per CPU second", "udp", "rialto", "100 bytes", ">= 0.5"),
     Figure("UDP, 1,200 bytes: datagrams per CPU second", "udp", "rialto", "1200 bytes", ">= 0.5"),
     dns("A, 1,000 names", "<= 1.0"),

@@ -52,6 +52,14 @@ COLUMNS = {
         "rss_idle_mb": "PSS idle MB",
         "rss_loaded_mb": "PSS loaded MB",
     },
+    "filter": {
+        "service_cpu_us": "pair CPU us/req",
+        "service_plain_us": "without the filter",
+        "service_added_us": "difference",
+        "edge_cpu_us": "edge CPU us/req",
+        "edge_plain_us": "without the filter",
+        "edge_added_us": "difference",
+    },
     "dns": {
         "qps": "queries/s sat.",
         "cpu_s_per_1M": "CPU s/1M",
@@ -111,7 +119,7 @@ def main() -> None:
     arguments = parser.parse_args()
     result = json.loads(arguments.result.read_text())
     for case, rows in result["median"].items():
-        if not arguments.cases or case in arguments.cases:
+        if rows and (not arguments.cases or case in arguments.cases):
             print_table(case, rows)
     print(
         f"\nmachine load at the end {result['load']}, kernel {result['kernel']}, "

@@ -134,6 +134,18 @@ def add_cluster(servers: Servers, admin: Client, name: str, region: str, **spec:
     (servers.directory / f"{name}.token").write_text(token)
 
 
+def origin_service(origin: str, protocol: str = "http", port: int = 80) -> dict[str, object]:
+    """The registry's entry for the service bench/origin, whose endpoint is IP:PORT."""
+    host, _, target_port = origin.rpartition(":")
+    return {
+        "namespace": "bench",
+        "name": "origin",
+        "ports": [{"port": port, "targetPort": int(target_port), "protocol": protocol}],
+        "check": {"type": "none"},
+        "endpoints": [{"address": host}],
+    }
+
+
 def start_agent(servers: Servers, name: str, services: Sequence[object], **more: object) -> str:
     """Starts the agent of a cluster and returns its socket. `more` adds to its configuration."""
     registry = servers.write(f"{name}.registry.yaml", {"allowLoopback": True, "services": services})

@@ -18,6 +18,8 @@ class Peer(NamedTuple):
     variant: str
     # The client dials the origin's address, and the launcher redirects the connection.
     transparent: bool = False
+    # Its gateways run on the host, and not in the two namespaces.
+    on_loopback: bool = False
 
 
 class Target(NamedTuple):
@@ -47,7 +49,7 @@ def launch(
     group: Group, work: Path, peer: Peer, role: str, listen: str, upstream: str, **more: str
 ) -> Process:
     """Starts one proxy. bench/README.md describes the variables; `more` adds some."""
-    namespace = {"onehop": None, "edge": None, "gwa": SOURCE, "gwb": DESTINATION}[role]
+    namespace = None if peer.on_loopback else {"gwa": SOURCE, "gwb": DESTINATION}.get(role)
     destination_host = (upstream if role == "gwa" else listen).rpartition(":")[0]
     environment = {
         "FB_ROLE": role,

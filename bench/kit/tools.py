@@ -20,14 +20,26 @@ def directory() -> Path:
     """Builds the tools on first use, unless FB_BIN names a directory that has them."""
     if built := os.environ.get("FB_BIN"):
         return Path(built).resolve()
-    target = Path(os.environ.get("CARGO_TARGET_DIR") or BENCH.parent / "target") / "bench-tools"
-    build = [os.environ.get("CARGO", "cargo"), "build", "--quiet", "--release", "--locked"]
-    paths = [f"--manifest-path={BENCH}/tools/Cargo.toml", f"--target-dir={target}"]
+    return cargo_build("tools", [os.environ.get("CARGO", "cargo")]) / "release"
+
+
+def cargo_build(package: str, cargo: list[str], *options: str) -> Path:
+    """Builds bench/PACKAGE, and returns its target directory."""
+    target = Path(os.environ.get("CARGO_TARGET_DIR") or BENCH.parent / "target", f"bench-{package}")
+    build = [*cargo, "build", "--quiet", "--release", "--locked", *options]
+    paths = [f"--manifest-path={BENCH}/{package}/Cargo.toml", f"--target-dir={target}"]
     try:
         subprocess.run([*build, *paths], check=True)
     except (OSError, subprocess.CalledProcessError) as error:
-        raise SystemExit(f"cannot build bench/tools: {error}") from error
-    return target.resolve() / "release"
+        raise SystemExit(f"cannot build bench/{package}: {error}") from error
+    return target.resolve()
+
+
+def go_programs(work: Path) -> Path:
+    """Builds the tests' Go clients and servers, which are one program."""
+    program, source = work / "go-programs", BENCH.parent / "tests/programs/go"
+    subprocess.run(["go", "build", "-C", source, "-buildvcs=false", "-o", program, "."], check=True)
+    return program
 
 
 def command(tool: str, *arguments: object) -> Command:

@@ -9,6 +9,7 @@ Json = dict[str, Any]
 ROLE, VARIANT = os.environ["FB_ROLE"], os.environ.get("FB_VARIANT", "h2")
 BACKUP = os.environ.get("FB_UPSTREAM2")
 FAILS_FAST = bool(BACKUP) and os.environ.get("FB_FAIL") == "fast"
+TUNNEL_IS_HTTP = VARIANT not in ("tcp", "thrift")
 
 
 def typed(kind: str, **fields: object) -> Json:
@@ -41,7 +42,7 @@ def tls_context(own: str, other: str) -> Json:
             "tls_maximum_protocol_version": "TLSv1_3",
         },
     }
-    if VARIANT != "tcp":
+    if TUNNEL_IS_HTTP:
         context["alpn_protocols"] = ["h3" if VARIANT == "h3" else "h2"]
     return context
 
@@ -56,8 +57,16 @@ def transport_socket(side: str, **context: object) -> Json:
     )
 
 
+def wasm_filters() -> list[Json]:
+    if not (module := os.environ.get("FB_FILTER")):
+        return []
+    vm = {"runtime": "envoy.wasm.runtime.v8", "code": {"local": {"filename": module}}}
+    return [extension("wasm", "filters.http.wasm.v3.Wasm", config={"vm_config": vm})]
+
+
 def http_filter(match: Json, action: Json, **fields: object) -> Json:
     routes = [{"match": match, "route": {"cluster": "u", "timeout": "0s", **action}}]
+    router = extension("envoy.filters.http.router", "filters.http.router.v3.Router")
     return extension(
         "hcm",
         "filters.network.http_connection_manager.v3.HttpConnectionManager",
@@ -65,7 +74,7 @@ def http_filter(match: Json, action: Json, **fields: object) -> Json:
         codec_type="HTTP3" if (ROLE, VARIANT) == ("gwb", "h3") else "AUTO",
         generate_request_id=False,
         route_config={"virtual_hosts": [{"name": "v", "domains": ["*"], "routes": routes}]},
-        http_filters=[extension("envoy.filters.http.router", "filters.http.router.v3.Router")],
+        http_filters=[*wasm_filters(), router],
         **fields,
     )
 
@@ -73,6 +82,14 @@ def http_filter(match: Json, action: Json, **fields: object) -> Json:
 def tcp_filter(**fields: object) -> Json:
     kind = "filters.network.tcp_proxy.v3.TcpProxy"
     return extension("tcp", kind, stat_prefix="i", cluster="u", **fields)
+
+
+def thrift_filter() -> Json:
+    """With `payload_passthrough`, Envoy saves the work of decoding the arguments."""
+    wire = {"transport": "FRAMED", "protocol": "BINARY", "payload_passthrough": True}
+    routes = {"routes": [{"match": {"method_name": ""}, "route": {"cluster": "u"}}]}
+    kind = "filters.network.thrift_proxy.v3.ThriftProxy"
+    return extension("thrift", kind, stat_prefix="i", route_config=routes, **wire)
 
 
 def retries() -> Json:
@@ -90,6 +107,8 @@ def network_filter() -> Json:
     match ROLE, VARIANT:
         case "gwa" | "gwb", "tcp":
             return tcp_filter()
+        case "gwa" | "gwb", "thrift":
+            return thrift_filter()
         case "gwa", "connect":
             return tcp_filter(tunneling_config={"hostname": "origin.test:80"})
         case "gwb", "connect":
@@ -175,7 +194,7 @@ def cluster() -> Json:
         result["transport_socket"] = transport_socket(
             "Upstream", common_tls_context=tls_context("a", "b"), sni="gw-b.test"
         )
-        if VARIANT != "tcp":
+        if TUNNEL_IS_HTTP:
             result["typed_extension_protocol_options"] = tunnel_protocol()
     return result
 

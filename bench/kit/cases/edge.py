@@ -54,7 +54,7 @@ def run(options: Options, work: Path, quiet: Quiet) -> Rows:
         for name, variable in federation.BINARIES.items():
             listen = addresses.pop()
             if binary := os.environ.get(variable):
-                edge = _rialto(name, Path(binary).resolve(), work, listen, origin)
+                edge = rialto(name, Path(binary).resolve(), work, listen, origin)
                 proxies[name] = Proxy(listen, stack.enter_context(edge))
         for peer, address in zip(peers.EDGE, addresses, strict=True):
             if shutil.which(os.environ.get(f"{peer.name.upper()}_BIN", peer.name)):
@@ -101,25 +101,26 @@ def _start_peer(peer: peers.Peer, work: Path, listen: str, origin: str, group: G
 
 
 @contextmanager
-def _rialto(name: str, binary: Path, work: Path, listen: str, origin: str) -> Iterator[Launcher]:
+def rialto(
+    name: str,
+    binary: Path,
+    work: Path,
+    listen: str,
+    origin: str,
+    annotations: Mapping[str, str] | None = None,
+    **settings: object,
+) -> Iterator[Launcher]:
     """Runs a control plane node and an agent, from which each edge process gets its Gateway."""
     directory = work / f"{name}-edge"
     shutil.rmtree(directory, ignore_errors=True)
     directory.mkdir()
-    origin_host, _, origin_port = origin.rpartition(":")
     host, _, port = listen.rpartition(":")
-    service = {
-        "namespace": "bench",
-        "name": "origin",
-        "ports": [{"port": 80, "targetPort": int(origin_port), "protocol": "http"}],
-        "check": {"type": "none"},
-        "endpoints": [{"address": origin_host}],
-    }
+    service = federation.origin_service(origin)
     # They run from a copy, because pages shared with them would lower the edge's measured memory.
     with federation.Servers(Path(shutil.copy(binary, directory)), directory) as servers:
         _, admin = federation.start_node(servers)
         federation.add_cluster(servers, admin, "bench", "bench")
-        edge = write_gateway(servers, work / "certs", int(port))
+        edge = write_gateway(servers, work / "certs", int(port), annotations)
         config = {
             "id": "edge",
             "gateway": "bench/edge",
@@ -138,12 +139,17 @@ def _rialto(name: str, binary: Path, work: Path, listen: str, origin: str) -> It
             "--log",
             "warn",
             "--config",
-            servers.write("edge.yaml", config),
+            servers.write("edge.yaml", config | settings),
         ]
         yield lambda group: group.start(name, command, PEER_CORE)
 
 
-def write_gateway(servers: federation.Servers, certificates: Path, port: int) -> dict[str, str]:
+def write_gateway(
+    servers: federation.Servers,
+    certificates: Path,
+    port: int,
+    annotations: Mapping[str, str] | None = None,
+) -> dict[str, str]:
     """Writes the Gateway, its route and its certificate, and returns the agent's `edge` section."""
     objects, secrets = servers.directory / "objects", servers.directory / "tls"
     secret = secrets / "bench" / "certificate"
@@ -161,10 +167,11 @@ def write_gateway(servers: federation.Servers, certificates: Path, port: int) ->
             {"parentRefs": [{"name": "edge"}], "hostnames": [HOST], "rules": [rule]},
         ),
     ):
+        own = annotations if kind == "HTTPRoute" else None
         document = {
             "apiVersion": "gateway.networking.k8s.io/v1",
             "kind": kind,
-            "metadata": {"namespace": "bench", "name": "edge"},
+            "metadata": {"namespace": "bench", "name": "edge", "annotations": own or {}},
             "spec": spec,
         }
         servers.write(f"{objects.name}/{kind}.yaml", document)

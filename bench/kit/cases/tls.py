@@ -2,12 +2,12 @@
 
 import json
 import os
-import shutil
 from contextlib import ExitStack
 from pathlib import Path
 
 from kit import federation, network, tools, turns
 from kit.cases.edge import BODY_BYTES, CIPHER, HOST
+from kit.loopback import CLIENTS, READY_SECONDS, REFERENCE, SETTLE_SECONDS, Gateways
 from kit.options import Options
 from kit.peers import Target
 from kit.processes import LOAD_CORE, PEER_CORE, Group
@@ -15,11 +15,6 @@ from kit.results import Rows, per, record
 from kit.schedule import Quiet
 
 SERVICE = "origin.bench.svc.clusterset.local"
-REFERENCE = {"group": "multicluster.x-k8s.io", "kind": "ServiceImport", "name": "origin"}
-CLIENTS = 64
-READY_SECONDS = 60
-# Gateways choose their transport in this time.
-SETTLE_SECONDS = 2.5
 
 
 def run(options: Options, work: Path, quiet: Quiet) -> Rows:
@@ -120,53 +115,18 @@ def _start_haproxies(group: Group, work: Path, origin: str) -> Target:
 
 
 def _start_gateways(stack: ExitStack, binary: Path, work: Path, origin: str) -> Target:
-    directory, certificates = work / "rialto-tls-hops", work / "certs"
-    shutil.rmtree(directory, ignore_errors=True)
-    directory.mkdir()
-    servers = stack.enter_context(federation.Servers(binary, directory))
-    group = stack.enter_context(Group(work))
-    _, admin = federation.start_node(servers)
-    for name in ("source", "destination"):
-        federation.add_cluster(servers, admin, name, "bench")
-    host, _, port = origin.rpartition(":")
-    service = {
-        "namespace": "bench",
-        "name": "origin",
-        "export": True,
-        "ports": [{"port": 80, "targetPort": int(port), "protocol": "http"}],
-        "check": {"type": "none"},
-        "endpoints": [{"address": host}],
-    }
-    backend_tls = _write_policy(servers, certificates)
-    sockets = {
-        "source": federation.start_agent(servers, "source", []),
-        "destination": federation.start_agent(
-            servers, "destination", [service], backendTls=backend_tls
-        ),
-    }
-    listen, *tunnels = network.free_addresses(3)
+    gateways, certificates = Gateways(stack, binary, work / "rialto-tls-hops"), work / "certs"
+    (listen,) = network.free_addresses(1)
     caller_tls = _key_pair(certificates / "b") | {
         "listen": listen,
         "caFile": str(certificates / "ca.pem"),
         "trustDomain": "cluster-a.test",
     }
-    pids = []
-    for (name, socket), tunnel in zip(sockets.items(), tunnels, strict=True):
-        config = {
-            "id": "gateway",
-            "dataFolder": str(directory / f"{name}-gateway"),
-            "agentSocket": socket,
-            "tunnel": {"listen": tunnel},
-            "capture": "off",
-            "admin": federation.ANY_PORT,
-            "workers": 1,
-            "accessLog": "off",
-            "handoverTimeMax": "0s",
-        } | ({"callerTls": caller_tls} if name == "source" else {})
-        file = servers.write(f"{name}-gateway.yaml", config)
-        command = [binary, "gateway", "--log", "warn", "--config", file]
-        pids.append(group.start(f"tls-rialto-{name}", command, PEER_CORE).pid)
-    return Target(listen, pids)
+    service = federation.origin_service(origin) | {"export": True}
+    backend_tls = _write_policy(gateways.servers, certificates)
+    gateways.start("source", [], {}, callerTls=caller_tls)
+    gateways.start("destination", [service], {"backendTls": backend_tls})
+    return Target(listen, gateways.pids)
 
 
 def _key_pair(stem: Path) -> dict[str, str]:

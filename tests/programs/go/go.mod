@@ -2,7 +2,10 @@ module rialto.test/programs
 
 go 1.26.0
 
-require google.golang.org/grpc v1.85.0
+require (
+	github.com/apache/thrift v0.25.0
+	google.golang.org/grpc v1.85.0
+)
 
 require (
 	github.com/cncf/xds/go v0.0.0-20260202195803-dba9d589def2 // indirect

@@ -7,6 +7,8 @@
 //	programs orca-load ADDRESS RATE SECONDS
 //	programs soak-server HOST
 //	programs soak-load SECONDS SEED
+//	programs thrift-server ADDRESS
+//	programs thrift-load ADDRESS CALLS
 package main
 
 import (
@@ -37,6 +39,10 @@ func run(arguments []string) error {
 		return serveSoak(arguments[1])
 	case len(arguments) == 3 && arguments[0] == "soak-load":
 		return sendLoad(arguments[1], arguments[2])
+	case len(arguments) == 2 && arguments[0] == "thrift-server":
+		return serveThrift(arguments[1])
+	case len(arguments) == 3 && arguments[0] == "thrift-load":
+		return sendThriftLoad(arguments[1], arguments[2])
 	}
 	return fmt.Errorf("unknown arguments %q", arguments)
 }
