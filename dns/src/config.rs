@@ -38,6 +38,9 @@ pub struct Config {
     /// Addresses for xDS, usually with port 9911. None by default.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub listen_xds: Vec<SocketAddr>,
+    /// The memory of all xDS streams together. Defaults to 128 MiB.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub xds_memory_bytes: Option<usize>,
     /// The certificate for DNS over TLS. Defaults to the proxy's own certificate, which has no DNS
     /// name.
     pub tls: Option<CertificateFiles>,

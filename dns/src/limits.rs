@@ -89,3 +89,5 @@ pub(crate) const DNS_READ_TIME_MAX: Duration = Duration::from_secs(1);
 /// Connections in total and per source address: one for each stream that the server accepts.
 pub(crate) const XDS_CONNECTIONS_MAX: usize = 4_096;
 pub(crate) const XDS_CONNECTIONS_PER_SOURCE_MAX: usize = 256;
+/// The default of `xdsMemoryBytes`: half of the memory that the chart allows a proxy.
+pub(crate) const XDS_MEMORY_BYTES: usize = 128 * 1024 * 1024;

@@ -42,7 +42,11 @@ pub(crate) async fn start(
     if config.listen_xds.is_empty() {
         return Ok(None);
     }
-    let server = Arc::new(XdsServer::new(importer, registry));
+    let server = Arc::new(XdsServer::new(
+        importer,
+        config.xds_memory_bytes.unwrap_or(limits::XDS_MEMORY_BYTES),
+        registry,
+    ));
     let acceptor = Arc::new(XdsAcceptor {
         server: server.clone(),
         clients: config.clients.clone(),

@@ -285,6 +285,18 @@ def test_a_filter_calls_only_its_upstreams(site, place):
     assert len(site.asked) == asked
 
 
+def test_the_calls_of_a_request_share_a_limit_of_size(site):
+    it = wasm.Module()
+    head = wasm.pairs({":method": "POST", ":path": "/keys/ann", ":authority": "keys"})
+    call = it.call("http_call", "keys", head, wasm.HEAP, 100_000, wasm.pairs({}), 5000, RESULT)
+    it.export("proxy_on_request_headers", 3, 0, call * 3)
+    calling = publish(site, "calling", it.assemble(), upstreams=UPSTREAMS)
+    site.federation.apply([policy("spare", calling)])
+    asked = len(site.asked)
+    assert curl(site.urls["spare"]["home"]).status == 200
+    assert [len(it.body) for it in site.asked[asked:]] == [100_000, 100_000]
+
+
 def test_policies_decide_on_the_calls_of_a_filter(site):
     rules = [{"from": [{"identities": ["spiffe://*/ns/tests/sa/rialto-filter"]}]}]
     denial = [policy("keys", action="DENY", rules=rules)]
@@ -432,6 +444,56 @@ def test_a_body_does_not_lift_the_pause_of_a_filter_that_got_no_approval(site):
     served, asked = len(site.served), len(site.asked)
     assert curl(site.urls["spare"]["away"], "--data", "order").status == 500
     assert (len(site.served), len(site.asked)) == (served, asked + 1)
+
+
+@pytest.mark.slow
+def test_the_filters_of_a_namespace_share_a_limit_of_memory(site):
+    it = wasm.Module()
+    it.export("proxy_on_configure", 2, 1, *[wasm.GROW] * 28)
+    large = [publish(site, f"large-{at}", it.assemble()) for at in range(4)]
+    site.federation.apply([policy("spare", *large)])
+    status, text = curl(url := site.urls["spare"]["home"])
+    assert (status, "large-3 failed a request: it exceeded its limit of" in text) == (500, True)
+    site.federation.apply([policy("spare", *large[1:])])
+    expect(200, url)
+    site.federation.apply([policy("spare", site.heads)])
+
+
+@pytest.mark.slow
+def test_a_filter_that_takes_long_leaves_time_for_other_services(site):
+    it = wasm.Module()
+    # Each copy of 64 KiB is cheap in instructions, so that a request stays below their limit.
+    copy = wasm.constant(0) + wasm.constant(wasm.HEAP) + wasm.constant(65536) + b"\xfc\x0a\0\0"
+    it.export("proxy_on_request_headers", 3, 0, copy * 4000)
+    site.federation.apply([policy("spare", publish(site, "slow", it.assemble()))])
+    expect(200, url := site.urls["spare"]["home"])
+    host, port = url.removeprefix("http://").split(":")
+    neighbour = urls_of(site, "plain")["home"]
+    with ExitStack() as stack:
+        address = (host, int(port))
+        clients = [stack.enter_context(socket.create_connection(address, 60)) for _ in range(800)]
+        for client in clients:
+            client.sendall(b"GET / HTTP/1.0\r\n\r\n")
+        assert curl(neighbour).status == 200
+        responses = [client.makefile().read() for client in clients]
+    refused = [it for it in responses if " 200 " not in it[:16]]
+    assert refused
+    assert all("need more than half of a worker's time" in it for it in refused)
+    site.wait_for_finding("need more than half of a worker's time")
+    site.federation.apply([policy("spare", site.heads)])
+
+
+@pytest.mark.slow
+def test_the_modules_of_a_namespace_share_a_limit_of_size(site):
+    def padded(name):
+        return wasm.Module().assemble() + b"\0" + wasm.sized(wasm.sized(name) + bytes(22 << 20))
+
+    large = [publish(site, it, padded(it.encode())) for it in ("first", "second", "third")]
+    site.federation.apply([policy("spare", *large)])
+    site.wait_for_finding("would have more than 64 MiB together")
+    site.federation.apply([policy("spare", *large[:2], large[0] | {"name": "again"})])
+    expect(200, site.urls["spare"]["home"])
+    site.federation.apply([policy("spare", site.heads)])
 
 
 @pytest.mark.slow

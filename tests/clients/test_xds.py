@@ -137,6 +137,24 @@ def test_resources_lead_to_the_virtual_ip(site, delta):
         assert (address.address, address.port_value) == (virtual_ip, GRPC_PORT)
 
 
+def test_a_port_that_may_carry_http_has_a_route(site):
+    site.export("either", "auto", 80)
+    site.proxy.resolve(["either"])
+    with site.stream(False, "envoy") as stream:
+        stream.send(RouteConfiguration, ["rialto"])
+        hosts = stream.receive(RouteConfiguration)["rialto"].virtual_hosts
+    domains = {domain for host in hosts for domain in host.domains}
+    assert (name_of("either", 80) in domains, DB in domains) == (True, False)
+    site.unexport("either")
+    wait_for("the removal", lambda: name_of("either", 80) not in clusters(site))
+
+
+def clusters(site):
+    with site.stream(False) as stream:
+        stream.send(Cluster, [])
+        return stream.receive(Cluster)
+
+
 @variants
 def test_wildcards_have_clusters_but_no_subsets_or_listeners(site, delta):
     subset = resource("ServiceSubset", "ratings-v1", {"service": "ratings", "labels": {"v": "1"}})
@@ -208,6 +226,21 @@ def test_one_address_has_a_limited_number_of_streams(site):
         wait_for("the streams", lambda: site.metric("streams") == 256)
         with site.stream(False) as stream:
             assert failure_of(stream).code() == grpc.StatusCode.RESOURCE_EXHAUSTED
+
+
+@pytest.mark.parametrize("part", ["names", "request"])
+def test_streams_share_a_limit_of_memory(site, part):
+    names = [f"{at:0200}" for at in range(1000)]
+    large = {"names": (names, {}), "request": ([], {"version_info": "a" * 400_000})}[part]
+    with site.configured(xdsMemoryBytes=1_600_000):
+        site.federation.wait_until_ready(site.proxy, "dns")
+        # If these kept their memory, none would be left for the last stream.
+        for _ in range(8):
+            with site.stream(False) as stream:
+                stream.send(Listener, large[0], **large[1])
+                assert "raise `xdsMemoryBytes`" in failure_of(stream).details()
+        assert site.metric('refused_total{reason="memory"') == 8
+        assert RATINGS in clusters(site)
 
 
 def test_other_clients_are_refused(site):

@@ -181,6 +181,8 @@ dns:
   xds:
     # Serves xDS to Envoy and gRPC clients on port 9911 of the Service (docs/tasks/xds.md).
     enabled: false
+    # The memory of all xDS streams; null for 128 MiB. Keep it at half of the memory limit.
+    memoryBytes: null
   resources:
     requests: {cpu: 20m, memory: 32Mi}
     limits: {memory: 256Mi}

@@ -20,6 +20,7 @@ async fn forwarding_does_not_wait_for_a_certificate() {
         listen: vec![listen],
         listen_tls: Vec::new(),
         listen_xds: Vec::new(),
+        xds_memory_bytes: None,
         tls: None,
         upstreams: Some(vec![upstream.local_addr().expect("an address").into()]),
         clients: vec!["127.0.0.0/8".parse().expect("a range")],

@@ -16,6 +16,7 @@ mod discovery;
 mod envoy;
 mod imports;
 mod limits;
+mod memory;
 mod metrics;
 mod resources;
 mod server;

@@ -12,10 +12,13 @@ pub(crate) const NAME_BYTES_MAX: usize = 256;
 /// Bytes of a request. A delta client that reconnects lists all that it has, about 40,000 clusters
 /// at this size.
 pub(crate) const REQUEST_BYTES_MAX: usize = 4 * 1024 * 1024;
-/// Streams of one address that may send such requests. Each can buffer an unfinished one.
-pub(crate) const LARGE_STREAMS_PER_SOURCE_MAX: usize = 4;
-/// Bytes of a request on its other streams: enough for [`NAMES_MAX`] names of services.
-pub(crate) const SMALL_REQUEST_BYTES_MAX: usize = 256 * 1024;
+/// One address may use this part of the memory budget.
+pub(crate) const MEMORY_PER_SOURCE_DIVISOR: usize = 4;
+/// What a stream and its connection take before the first request, and a name beside its text.
+pub(crate) const STREAM_BYTES: usize = 48 * 1024;
+pub(crate) const NAME_OVERHEAD_BYTES: usize = 64;
+/// What a client may send on a connection while its streams are not read: HTTP/2's default.
+pub(crate) const WINDOW_BYTES: u32 = 65_535;
 /// A connection that has opened no stream by then is closed.
 pub(crate) const FIRST_STREAM_TIMEOUT: Duration = Duration::from_secs(10);
 /// HTTP/2 pings find clients that have vanished, whose subscriptions would keep imports alive.

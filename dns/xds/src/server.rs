@@ -8,6 +8,8 @@ use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use futures::stream::BoxStream;
+use futures::{StreamExt as _, TryStreamExt as _};
+use http_body_util::{BodyStream, StreamBody};
 use hyper::body::Incoming;
 use hyper::server::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
@@ -25,6 +27,7 @@ use crate::counts::Counts;
 use crate::discovery::{DeltaDiscoveryRequest, DiscoveryRequest};
 use crate::imports::{ImportSource, ServerImports};
 use crate::limits;
+use crate::memory::{MemoryBudget, OverBudget, StreamMemory};
 use crate::metrics::XdsMetrics;
 
 mod stream;
@@ -42,12 +45,17 @@ pub struct XdsServer {
     imports: Arc<ServerImports>,
     streams: Arc<Semaphore>,
     streams_by_source: Counts<IpAddr>,
+    memory: Arc<MemoryBudget>,
     rejection_logged_at: Mutex<Option<Instant>>,
     metrics: XdsMetrics,
 }
 
 impl XdsServer {
-    pub fn new(imports: Arc<dyn ImportSource>, registry: &mut Registry) -> Self {
+    pub fn new(
+        imports: Arc<dyn ImportSource>,
+        memory_bytes: usize,
+        registry: &mut Registry,
+    ) -> Self {
         let metrics = XdsMetrics::default();
         metrics.register(registry);
         Self {
@@ -55,6 +63,7 @@ impl XdsServer {
             imports: Arc::new(ServerImports::new(imports)),
             streams: Arc::new(Semaphore::new(limits::STREAMS_MAX)),
             streams_by_source: Counts::new(),
+            memory: Arc::new(MemoryBudget::new(memory_bytes)),
             rejection_logged_at: Mutex::default(),
             metrics,
         }
@@ -78,15 +87,17 @@ impl XdsServer {
     pub async fn serve_connection(self: Arc<Self>, socket: TcpStream, source: IpAddr) {
         let _ = socket.set_nodelay(true);
         let has_called = Arc::new(AtomicBool::new(false));
-        let (client, called) = (AdsClient { server: self, source }, has_called.clone());
+        let called = has_called.clone();
         let service = hyper::service::service_fn(move |request| {
             called.store(true, Ordering::Relaxed);
-            client.clone().respond(request)
+            let memory = Arc::new(StreamMemory::new(self.memory.clone(), source));
+            AdsClient { server: self.clone(), source, memory }.respond(request)
         });
         let connection = http2::Builder::new(TokioExecutor::new())
             .timer(TokioTimer::new())
             .keep_alive_interval(limits::PING_INTERVAL)
             .keep_alive_timeout(limits::PING_TIMEOUT)
+            .initial_connection_window_size(limits::WINDOW_BYTES)
             // One more than the limit, so that the client gets an error instead of waiting.
             .max_concurrent_streams(limits::STREAMS_PER_SOURCE_MAX as u32 + 1)
             .serve_connection(TokioIo::new(socket), service);
@@ -106,12 +117,18 @@ impl XdsServer {
         self.metrics.count_refused(reason);
         status
     }
+
+    fn refuse_memory(&self, error: OverBudget) -> Status {
+        self.refuse("memory", Status::resource_exhausted(error.to_string()))
+    }
 }
 
+/// The client of one stream.
 #[derive(Clone)]
 struct AdsClient {
     server: Arc<XdsServer>,
     source: IpAddr,
+    memory: Arc<StreamMemory>,
 }
 
 type GrpcResponse = http::Response<tonic::body::Body>;
@@ -131,15 +148,18 @@ impl AdsClient {
     }
 
     async fn open<V: AdsVariant>(self, request: http::Request<Incoming>) -> GrpcResponse {
-        let rank = self.server.streams_by_source.hold(self.source).rank;
-        let is_among_first = rank <= limits::LARGE_STREAMS_PER_SOURCE_MAX;
-        let max = if is_among_first {
-            limits::REQUEST_BYTES_MAX
-        } else {
-            limits::SMALL_REQUEST_BYTES_MAX
-        };
-        let mut grpc =
-            Grpc::new(ProstCodec::<V::Response, V>::default()).max_decoding_message_size(max);
+        let Self { server, memory, .. } = self.clone();
+        let request = request.map(|body| {
+            let frames = BodyStream::new(body).map_err(|error| Status::from_error(error.into()));
+            StreamBody::new(frames.map(move |frame| {
+                let frame = frame?;
+                let size = frame.data_ref().map_or(0, bytes::Bytes::len);
+                memory.receive(size).map_err(|error| server.refuse_memory(error))?;
+                Ok::<_, Status>(frame)
+            }))
+        });
+        let mut grpc = Grpc::new(ProstCodec::<V::Response, V>::default())
+            .max_decoding_message_size(limits::REQUEST_BYTES_MAX);
         grpc.streaming(self, request).await
     }
 }
@@ -150,7 +170,7 @@ impl<V: AdsVariant> StreamingService<V> for AdsClient {
     type Future = Ready<Result<tonic::Response<Self::ResponseStream>, Status>>;
 
     fn call(&mut self, request: tonic::Request<Streaming<V>>) -> Self::Future {
-        let stream = AdsStream::open(self.server.clone(), self.source);
+        let stream = AdsStream::open(self.clone());
         ready(stream.map(|stream| tonic::Response::new(stream.responses(request.into_inner()))))
     }
 }

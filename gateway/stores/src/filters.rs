@@ -20,7 +20,6 @@ use rialto_types::finding::{Finding, FindingLevel, FindingOwner};
 use rialto_types::id::{ClusterName, Namespace, ServiceName};
 use rialto_types::resource::policy::WasmFilter;
 use rialto_types::snapshot::Snapshot;
-use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -86,9 +85,8 @@ impl FilterStore {
         let owned = entries.entry(owner.clone()).or_default();
         let at = owned.iter().position(|it| it.source.spec == *spec).unwrap_or(owned.len());
         if at == owned.len() && at < limits::NAMESPACE_FILTERS_MAX {
-            let loads = owned.first().map(|it| Arc::clone(&it.source.loads));
-            let loads = loads.unwrap_or_else(|| Semaphore::new(limits::NAMESPACE_LOADS_MAX).into());
-            let source = Arc::new(FilterSource::new(owner.clone(), Arc::clone(spec), loads));
+            let shared = owned.first().map(|it| Arc::clone(&it.source.limits)).unwrap_or_default();
+            let source = Arc::new(FilterSource::new(owner.clone(), Arc::clone(spec), shared));
             let task = tokio::spawn(Arc::clone(&self.loader).run(Arc::clone(&source)));
             owned.push(FilterEntry { source, _task: AbortOnDropHandle::new(task) });
         }

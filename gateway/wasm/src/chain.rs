@@ -170,7 +170,7 @@ async fn deliver(
     let mut open = None;
     loop {
         let sent = stream.state().calls.len();
-        stream.handle(event).map_err(|error| failure(stream, error))?;
+        stream.handle(event).await.map_err(|error| failure(stream, error))?;
         if let Some(response) = stream.state().local_response.take() {
             return Err(Interruption::Response(Box::new(response)));
         }

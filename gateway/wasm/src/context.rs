@@ -8,10 +8,11 @@ use bytes::Bytes;
 use rialto_gateway_http::authorizer::Denial;
 use rialto_gateway_http::head::RequestHead;
 use rialto_types::id::SpiffeId;
-use wasmi::{Memory, StoreLimits, TypedFunc};
+use wasmi::{Memory, TypedFunc};
 
 use crate::message::Message;
 use crate::plugin::Plugin;
+use crate::worker_quota::InstanceLimiter;
 
 /// The context of the plug-in itself. Requests have the following IDs.
 pub(crate) const ROOT_CONTEXT: u32 = 1;
@@ -33,7 +34,7 @@ pub(crate) enum Direction {
 /// The host's side of one instance.
 pub(crate) struct VmState {
     pub(crate) plugin: Arc<Plugin>,
-    pub(crate) limits: StoreLimits,
+    pub(crate) limiter: InstanceLimiter,
     pub(crate) memory: Option<Memory>,
     /// Taken while it runs, so that an allocator cannot recurse through the host.
     pub(crate) allocator: Option<TypedFunc<u32, u32>>,

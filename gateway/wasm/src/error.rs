@@ -16,14 +16,18 @@ pub enum FilterError {
     Export(&'static str),
     #[error("it rejects its `configuration`; the gateway's log may say why")]
     Configuration,
+    #[error("the modules of its namespace would have more than 64 MiB together")]
+    ModulesTooLarge,
     #[error("it trapped: {0}")]
     Trap(String),
     #[error("it exceeded its limit of instructions")]
     Fuel,
-    #[error("it exceeded its limit of memory")]
+    #[error("it exceeded its limit of memory, or that of all filters of its namespace")]
     Memory,
     #[error("it is paused for up to a second, because it fails too often")]
     Suspended,
+    #[error("the filters of its namespace need more than half of a worker's time")]
+    Busy,
     #[error("it paused the request, and has no call open whose response could resume it")]
     Stalled,
     #[error("it closed the request")]
@@ -44,11 +48,13 @@ impl FilterError {
             | Self::Abi
             | Self::Import(_)
             | Self::Export(_)
+            | Self::ModulesTooLarge
             | Self::Configuration => "filter_not_loaded",
             Self::Trap(_) | Self::Diverged => "filter_trapped",
             Self::Fuel => "filter_fuel",
             Self::Memory => "filter_memory",
             Self::Suspended => "filter_suspended",
+            Self::Busy => "filter_busy",
             Self::Stalled | Self::Closed => "filter_stopped",
             Self::Message(_) | Self::Framing => "filter_bad_message",
         }

@@ -15,11 +15,14 @@ use crate::instance::Instance;
 use crate::limits;
 use crate::module::Module;
 use crate::plugin::Plugin;
+use crate::quota::Quota;
+use crate::worker_quota::WorkerQuota;
 
 /// Dropping it frees the instances of all workers.
 pub struct Filter {
     pub plugin: Arc<Plugin>,
     module: Arc<Module>,
+    quota: Arc<Quota>,
     /// Only its own thread locks a slot.
     slots: RwLock<HashMap<ThreadId, Arc<Mutex<Slot>>>>,
 }
@@ -27,6 +30,7 @@ pub struct Filter {
 /// One thread's instance, which is replaced after a failure.
 pub(crate) struct Slot {
     pub(crate) instance: Option<Instance>,
+    pub(crate) quota: Arc<WorkerQuota>,
     /// Counts the instances that have failed.
     pub(crate) generation: u64,
     /// The fuel that failures have cost since `window_start`.
@@ -40,18 +44,19 @@ impl Filter {
         module: Arc<Module>,
         owner: Namespace,
         spec: Arc<WasmFilter>,
+        quota: Arc<Quota>,
     ) -> Result<Self, FilterError> {
         let plugin = Arc::new(Plugin::new(owner, spec));
-        Instance::start(&module, &plugin)?;
-        Ok(Self { plugin, module, slots: RwLock::default() })
+        Instance::start(&module, &plugin, Arc::default())?;
+        Ok(Self { plugin, module, quota, slots: RwLock::default() })
     }
 
     pub(crate) fn slot(&self) -> Arc<Mutex<Slot>> {
         let thread = thread::current().id();
         let known = self.slots.read().get(&thread).cloned();
         known.unwrap_or_else(|| {
-            let window_start = Instant::now();
-            let slot = Slot { instance: None, generation: 0, wasted_fuel: 0, window_start };
+            let (quota, window_start) = (self.quota.of_this_worker(), Instant::now());
+            let slot = Slot { instance: None, quota, generation: 0, wasted_fuel: 0, window_start };
             Arc::clone(self.slots.write().entry(thread).or_insert(Arc::new(Mutex::new(slot))))
         })
     }
@@ -65,7 +70,7 @@ impl Slot {
             {
                 return Err(FilterError::Suspended);
             }
-            let started = Instance::start(&of.module, &of.plugin);
+            let started = Instance::start(&of.module, &of.plugin, Arc::clone(&self.quota));
             self.instance = Some(started.inspect_err(|_| self.discard(limits::START_FUEL))?);
         }
         Ok(self.instance.as_mut().expect("just started"))

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use wasmi::{Store, StoreLimitsBuilder, TypedFunc, WasmParams, WasmResults};
+use wasmi::{Store, TypedFunc, WasmParams, WasmResults};
 
 use crate::context::{Direction, Event, ROOT_CONTEXT, StreamState, VmState};
 use crate::error::FilterError;
 use crate::limits;
 use crate::module::Module;
 use crate::plugin::Plugin;
+use crate::worker_quota::{InstanceLimiter, WorkerQuota};
 
 /// A module need not export the callbacks that it has no use for.
 type Callback<P, R> = Option<TypedFunc<P, R>>;
@@ -67,9 +68,16 @@ impl Exports<'_> {
 }
 
 impl Instance {
-    pub(crate) fn start(module: &Module, plugin: &Arc<Plugin>) -> Result<Self, FilterError> {
-        let mut store = new_store(module, plugin)?;
-        let instance = module.linker.instantiate_and_start(&mut store, &module.code)?;
+    pub(crate) fn start(
+        module: &Module,
+        plugin: &Arc<Plugin>,
+        quota: Arc<WorkerQuota>,
+    ) -> Result<Self, FilterError> {
+        let mut store = new_store(module, plugin, quota)?;
+        let instance = match module.linker.instantiate_and_start(&mut store, &module.code) {
+            Err(_) if store.data().limiter.has_refused => return Err(FilterError::Memory),
+            other => other?,
+        };
         let exports = Exports(instance, &store);
         let callbacks = exports.callbacks()?;
         let memory = instance.get_memory(&store, "memory").ok_or(FilterError::Export("memory"))?;
@@ -198,17 +206,14 @@ impl Instance {
     }
 }
 
-fn new_store(module: &Module, plugin: &Arc<Plugin>) -> Result<Store<VmState>, FilterError> {
-    let limits = StoreLimitsBuilder::new()
-        .memory_size(limits::MEMORY_BYTES_MAX)
-        .memories(1)
-        .table_elements(limits::TABLE_ELEMENTS_MAX)
-        .tables(limits::TABLES_MAX)
-        .trap_on_grow_failure(true)
-        .build();
+fn new_store(
+    module: &Module,
+    plugin: &Arc<Plugin>,
+    quota: Arc<WorkerQuota>,
+) -> Result<Store<VmState>, FilterError> {
     let state = VmState {
         plugin: Arc::clone(plugin),
-        limits,
+        limiter: InstanceLimiter::new(quota),
         memory: None,
         allocator: None,
         stream: None,
@@ -216,7 +221,7 @@ fn new_store(module: &Module, plugin: &Arc<Plugin>) -> Result<Store<VmState>, Fi
         last_token: 0,
     };
     let mut store = Store::new(module.code.engine(), state);
-    store.limiter(|state| &mut state.limits);
+    store.limiter(|state| &mut state.limiter);
     store.set_fuel(limits::START_FUEL)?;
     Ok(store)
 }

@@ -6,6 +6,7 @@
 //!     └─ convert: heads and bodies <─> Message                   └─ host: the module's imports
 //!
 //!   Filter (per gateway): a compiled Module, its configuration, metrics and shared data
+//!   Quota (per gateway and namespace): the time and memory of all its filters
 //! ```
 
 mod chain;
@@ -19,7 +20,9 @@ pub mod limits;
 mod message;
 mod module;
 mod plugin;
+mod quota;
 mod stream;
+mod worker_quota;
 
 pub use chain::{Chain, Dispatcher, Edited, Interruption, UpstreamCall};
 pub use context::CallerProperties;
@@ -27,3 +30,4 @@ pub use error::FilterError;
 pub use filter::Filter;
 pub use module::Module;
 pub use plugin::{MetricKind, Plugin};
+pub use quota::Quota;

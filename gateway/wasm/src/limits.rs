@@ -6,6 +6,10 @@ use std::time::Duration;
 pub const MODULE_BYTES_MAX: usize = 32 * 1024 * 1024;
 /// The linear memory of one instance. Each worker has one instance of a filter.
 pub(crate) const MEMORY_BYTES_MAX: usize = 32 * 1024 * 1024;
+/// The different modules of one namespace: the largest, and its replacement.
+pub(crate) const NAMESPACE_MODULE_BYTES_MAX: usize = 2 * MODULE_BYTES_MAX;
+/// The memory of a namespace's instances in one worker: about a dozen filters in Go.
+pub(crate) const NAMESPACE_MEMORY_BYTES_MAX: usize = 3 * MEMORY_BYTES_MAX;
 /// Tables hold function pointers, of which large programs have some ten thousand.
 pub(crate) const TABLE_ELEMENTS_MAX: usize = 100_000;
 /// Compilers emit one table, or a second for references.
@@ -27,6 +31,16 @@ pub(crate) const FAILURE_FUEL_MIN: u64 = 500_000;
 /// [`FAILURE_WINDOW`], so that it cannot take a whole worker.
 pub(crate) const FAILURE_FUEL_MAX: u64 = 50_000_000;
 pub(crate) const FAILURE_WINDOW: Duration = Duration::from_secs(1);
+
+/// How long a namespace's filters may run in a worker before they must rest.
+pub(crate) const BURST_TIME: Duration = Duration::from_millis(10);
+/// The rest after one callback. One that took longer was probably not running all the time.
+pub(crate) const REST_TIME_MAX: Duration = Duration::from_millis(250);
+/// How long a new request waits while the filters rest.
+pub(crate) const TURN_WAIT_MAX: Duration = Duration::from_secs(2);
+/// The callbacks at a request's end cannot wait. Once the filters owe this much rest, the instance
+/// is replaced instead.
+pub(crate) const CLEANUP_REST_DUE_MAX: Duration = Duration::from_millis(500);
 
 /// The headers of one message while a filter edits them. The gateway's own limits apply afterwards.
 pub(crate) const HEADER_BYTES_MAX: usize = 256 * 1024;

@@ -12,11 +12,13 @@ use crate::host;
 pub struct Module {
     pub(crate) code: wasmi::Module,
     pub(crate) linker: Linker<VmState>,
+    /// The bytes of its file.
+    pub(crate) size: usize,
 }
 
 impl Module {
     /// Takes milliseconds for each 100 kB, so it must not run on a worker.
-    pub fn compile(bytes: &[u8]) -> Result<Self, FilterError> {
+    pub(crate) fn compile(bytes: &[u8]) -> Result<Self, FilterError> {
         if !bytes.starts_with(b"\0asm") {
             return Err(FilterError::Invalid("it is another kind of file".into()));
         }
@@ -47,7 +49,7 @@ impl Module {
                 })
                 .map_err(|_| unknown())?;
         }
-        Ok(Self { code, linker })
+        Ok(Self { code, linker, size: bytes.len() })
     }
 }
 

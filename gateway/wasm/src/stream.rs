@@ -6,16 +6,19 @@
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use tokio::time::timeout;
 
 use crate::context::{CallerProperties, Event, StreamState};
 use crate::error::FilterError;
 use crate::filter::{Filter, Slot};
 use crate::instance::Instance;
 use crate::limits;
+use crate::worker_quota::WorkerQuota;
 
 pub(crate) struct Stream {
     pub(crate) filter: Arc<Filter>,
     slot: Arc<Mutex<Slot>>,
+    quota: Arc<WorkerQuota>,
     /// That of the instance which has the request's context.
     generation: Option<u64>,
     /// The instance has it during a callback.
@@ -27,8 +30,11 @@ pub(crate) struct Stream {
 
 impl Stream {
     pub(crate) fn new(filter: Arc<Filter>, caller: CallerProperties) -> Self {
+        let slot = filter.slot();
+        let quota = Arc::clone(&slot.lock().quota);
         Self {
-            slot: filter.slot(),
+            slot,
+            quota,
             filter,
             generation: None,
             state: Some(Box::new(StreamState { caller, ..StreamState::default() })),
@@ -42,7 +48,20 @@ impl Stream {
         self.state.as_mut().expect("no callback runs")
     }
 
-    pub(crate) fn handle(&mut self, event: Event) -> Result<(), FilterError> {
+    /// Runs the event's callback when it is the turn of this request.
+    pub(crate) async fn handle(&mut self, event: Event) -> Result<(), FilterError> {
+        let quota = Arc::clone(&self.quota);
+        // A request that has begun may have reached its endpoint, so only a new one is refused.
+        if self.history.is_empty() {
+            let turn = timeout(limits::TURN_WAIT_MAX, quota.wait_for_turn());
+            turn.await.map_err(|_| FilterError::Busy)?;
+        } else {
+            quota.wait_for_turn().await;
+        }
+        quota.charge(|| self.run_callback(event))
+    }
+
+    fn run_callback(&mut self, event: Event) -> Result<(), FilterError> {
         let body = match &event {
             Event::Headers(..) | Event::CallResponse(_, None) => None,
             Event::Body(_, body) => Some(body),
@@ -92,8 +111,12 @@ impl Drop for Stream {
         let mut slot = self.slot.lock();
         let has_context = self.generation == Some(slot.generation) && self.state.is_some();
         let Some(instance) = slot.instance.as_mut().filter(|_| has_context) else { return };
+        if self.quota.rest_due() > limits::CLEANUP_REST_DUE_MAX {
+            return slot.discard(0);
+        }
         let mut fuel = limits::CLEANUP_FUEL;
-        if let Err(error) = instance.enter((&mut self.state, &mut fuel), Instance::delete_context) {
+        let end = || instance.enter((&mut self.state, &mut fuel), Instance::delete_context);
+        if let Err(error) = self.quota.charge(end) {
             self.filter.plugin.log(4, format!("after a request, {error}").as_bytes());
             slot.discard(limits::CLEANUP_FUEL - fuel);
         }

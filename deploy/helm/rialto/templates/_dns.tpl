@@ -8,6 +8,9 @@ agent:
 listen: [{{ include "rialto.any" . }}:5353"]
 {{- if dig "xds" "enabled" false .Values.dns }}
 listenXds: [{{ include "rialto.any" . }}:9911"]
+{{- with .Values.dns.xds.memoryBytes }}
+xdsMemoryBytes: {{ int64 . }}
+{{- end }}
 {{- end }}
 upstreams: []
 shutdownDelay: 15s

@@ -9,15 +9,17 @@ use std::time::Instant;
 
 use futures::StreamExt;
 use futures::stream::BoxStream;
+use prost::Message as _;
 use tokio::sync::{OwnedSemaphorePermit, watch};
 use tonic::{Code, Status, Streaming};
 
-use super::XdsServer;
 use super::variant::{AdsRequest, AdsVariant};
+use super::{AdsClient, XdsServer};
 use crate::catalog::Catalog;
 use crate::counts::CountGuard;
 use crate::imports::StreamImports;
 use crate::limits;
+use crate::memory::{StreamMemory, StreamPart};
 use crate::resources::ResourceType;
 use crate::session::Session;
 
@@ -26,6 +28,7 @@ pub(super) struct AdsStream {
     catalogs: watch::Receiver<Option<Arc<Catalog>>>,
     session: Session,
     imports: StreamImports,
+    memory: Arc<StreamMemory>,
     /// The client's name for itself, for the log.
     node: String,
     nonce: u64,
@@ -33,7 +36,7 @@ pub(super) struct AdsStream {
 }
 
 impl AdsStream {
-    pub(super) fn open(server: Arc<XdsServer>, source: IpAddr) -> Result<Self, Status> {
+    pub(super) fn open(AdsClient { server, source, memory }: AdsClient) -> Result<Self, Status> {
         let mut catalogs = server.catalog.subscribe();
         // On an open stream, a client would conclude after 15 s that its resources do not exist.
         let Some(catalog) = catalogs.borrow_and_update().clone() else {
@@ -52,10 +55,13 @@ impl AdsStream {
             ));
             return Err(server.refuse("crowded", status));
         };
+        let base = memory.hold(StreamPart::Base, limits::STREAM_BYTES);
+        base.map_err(|error| server.refuse_memory(error))?;
         server.metrics.streams.inc();
         Ok(Self {
             imports: StreamImports::new(server.imports.clone()),
             server,
+            memory,
             catalogs,
             session: Session::new(catalog),
             node: String::new(),
@@ -88,7 +94,9 @@ impl AdsStream {
                 self.server.metrics.count_response(update.kind);
                 self.nonce += 1;
                 let revision = catalog.snapshot.revision.to_string();
-                return Ok(Some(V::response(update, revision, self.nonce)));
+                let response = V::response(update, revision, self.nonce);
+                self.hold(StreamPart::Response, response.encoded_len())?;
+                return Ok(Some(response));
             }
             let request = tokio::select! {
                 request = requests.message() => request,
@@ -106,7 +114,12 @@ impl AdsStream {
         }
     }
 
+    fn hold(&self, part: StreamPart, bytes: usize) -> Result<(), Status> {
+        self.memory.hold(part, bytes).map_err(|error| self.server.refuse_memory(error))
+    }
+
     fn handle_request(&mut self, request: AdsRequest) -> Result<(), Status> {
+        self.memory.finish_request();
         if let Some(node) = request.node {
             self.session.handle_user_agent(&node.user_agent_name);
             self.node = shortened(&node.id);
@@ -122,6 +135,9 @@ impl AdsStream {
         if let Err(error) = self.session.handle_request(kind, request.interest) {
             return Err(self.server.refuse("names", Status::invalid_argument(error.to_string())));
         }
+        // A name is kept once as subscribed, and may be kept again as due.
+        let names = self.session.names().map(|it| 2 * (it.len() + limits::NAME_OVERHEAD_BYTES));
+        self.hold(StreamPart::Subscriptions, names.sum())?;
         self.imports.follow(&self.session);
         Ok(())
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use rialto_gateway_wasm::limits::MODULE_BYTES_MAX;
-use rialto_gateway_wasm::{Filter, FilterError, Module};
+use rialto_gateway_wasm::{Filter, FilterError, Quota};
 use rialto_types::error::Chain;
 use rialto_types::id::Namespace;
 use rialto_types::resource::policy::{WasmFilter, url_origin};
@@ -27,8 +27,20 @@ pub(super) struct FilterSource {
     pub(super) state: watch::Sender<LoadState>,
     /// Starts the loading.
     pub(super) wanted: Notify,
-    /// Shared by the filters of one namespace.
-    pub(super) loads: Arc<Semaphore>,
+    pub(super) limits: Arc<NamespaceLimits>,
+}
+
+/// Shared by the filters of one namespace.
+#[derive(Debug)]
+pub(super) struct NamespaceLimits {
+    loads: Semaphore,
+    quota: Arc<Quota>,
+}
+
+impl Default for NamespaceLimits {
+    fn default() -> Self {
+        Self { loads: Semaphore::new(limits::NAMESPACE_LOADS_MAX), quota: Arc::default() }
+    }
 }
 
 #[derive(Debug, Default)]
@@ -64,8 +76,12 @@ enum LoadError {
 }
 
 impl FilterSource {
-    pub(super) fn new(owner: Namespace, spec: Arc<WasmFilter>, loads: Arc<Semaphore>) -> Self {
-        Self { owner, spec, loads, state: watch::Sender::default(), wanted: Notify::new() }
+    pub(super) fn new(
+        owner: Namespace,
+        spec: Arc<WasmFilter>,
+        limits: Arc<NamespaceLimits>,
+    ) -> Self {
+        Self { owner, spec, limits, state: watch::Sender::default(), wanted: Notify::new() }
     }
 
     fn matches(&self, module: &[u8]) -> bool {
@@ -94,7 +110,12 @@ impl ModuleLoader {
             {
                 tracing::warn!(%namespace, %filter, %problem, "a WebAssembly filter is not loaded");
             }
-            if !matches!(error, LoadError::Fetch(_) | LoadError::Digest) {
+            if !matches!(
+                error,
+                LoadError::Fetch(_)
+                    | LoadError::Digest
+                    | LoadError::Filter(FilterError::ModulesTooLarge)
+            ) {
                 return;
             }
             sleep(pause).await;
@@ -107,7 +128,7 @@ impl ModuleLoader {
         if !self.config.allows(url) {
             return Err(LoadError::NotAllowed(url_origin(url).unwrap_or_default().into()));
         }
-        let _turn = source.loads.acquire().await;
+        let _turn = source.limits.loads.acquire().await;
         let (path, own) = (self.path(source), Arc::clone(source));
         let read = move || {
             let stored = file::read_private(&path?, MODULE_BYTES_MAX as u64).ok()?;
@@ -149,7 +170,8 @@ fn install(
     if !source.matches(module) {
         return Err(LoadError::Digest);
     }
-    let compiled = Arc::new(Module::compile(module)?);
+    let quota = Arc::clone(&source.limits.quota);
+    let compiled = quota.module(&source.spec.sha256, module)?;
     if let Some(path) = path {
         // If this fails, so does the write.
         let _ = path.parent().map(std::fs::create_dir_all);
@@ -157,5 +179,5 @@ fn install(
             tracing::warn!(error = %Chain(&error), "a filter's module is not stored on disk");
         }
     }
-    Ok(Filter::new(compiled, source.owner.clone(), Arc::clone(&source.spec))?)
+    Ok(Filter::new(compiled, source.owner.clone(), Arc::clone(&source.spec), quota)?)
 }
