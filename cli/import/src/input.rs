@@ -155,7 +155,12 @@ impl<'a> Field<'a> {
     }
 
     pub(crate) fn flag(self) -> Option<bool> {
-        self.scalar("`true` or `false`", |it| it.as_bool().or_else(|| it.as_str()?.parse().ok()))
+        // Istio and ingress-nginx read annotations with Go's `strconv.ParseBool`.
+        self.scalar("`true` or `false`", |value| match value.as_str() {
+            Some("true" | "True" | "TRUE" | "t" | "T" | "1") => Some(true),
+            Some("false" | "False" | "FALSE" | "f" | "F" | "0") => Some(false),
+            _ => value.as_bool(),
+        })
     }
 
     /// A duration in Rialto's syntax, which has no fractions.
@@ -165,7 +170,7 @@ impl<'a> Field<'a> {
             let seconds =
                 || Duration::try_from_secs_f64(text.strip_suffix('s')?.parse().ok()?).ok();
             let parsed = duration::parse(text).ok().or_else(seconds)?;
-            (parsed.subsec_nanos() % 1_000_000 == 0).then(|| duration::format(parsed))
+            (parsed.subsec_nanos() % 1_000_000 == 0).then(|| format_duration(parsed))
         })
     }
 
@@ -236,6 +241,16 @@ impl<'a> Field<'a> {
     }
 }
 
+/// Gateway API allows five digits for each unit.
+fn format_duration(time: Duration) -> String {
+    let text = duration::format(time);
+    if text.bytes().filter(u8::is_ascii_digit).count() <= 5 {
+        return text;
+    }
+    let seconds = time.as_secs();
+    format!("{}h{}s{}ms", seconds / 3600, seconds % 3600, time.subsec_millis())
+}
+
 /// A document with its type and name.
 #[derive(Debug)]
 pub(crate) struct Object<'a> {
@@ -292,6 +307,13 @@ impl<'a> Object<'a> {
 
     pub(crate) fn annotations(&self) -> Field<'a> {
         self.root.get("metadata").get("annotations")
+    }
+
+    /// Sorts the older first, which wins a conflict in Istio and ingress-nginx. Objects without a
+    /// timestamp go last.
+    pub(crate) fn creation_order(&self) -> (bool, Option<[String; 3]>) {
+        let created = self.root.get("metadata").get("creationTimestamp").text();
+        (created.is_none(), created.map(|time| [time, self.name.clone(), self.namespace.clone()]))
     }
 
     pub(crate) fn title(&self) -> String {

@@ -62,6 +62,14 @@ impl Inventory {
             ("apps", "Deployment" | "StatefulSet" | "DaemonSet" | "ReplicaSet") => {
                 spec.get("template")
             }
+            ("batch", "CronJob") => spec.get("jobTemplate").get("spec").get("template"),
+            (group, _) if group.ends_with(".istio.io") || group == "networking.k8s.io" => {
+                return false;
+            }
+            // Such as a Job, or a Rollout of Argo.
+            _ if spec.get("template").get("metadata").get("labels").exists() => {
+                spec.get("template")
+            }
             _ => return false,
         };
         self.workloads.push((object.namespace.clone(), pod.get("metadata").get("labels").labels()));

@@ -52,6 +52,7 @@ pub fn convert_istio(documents: &[SourceDocument], options: &IstioOptions) -> Co
             own.push(object);
         }
     }
+    own.sort_by_cached_key(|object| object.creation_order());
     let of_kind = |kind: &'static str| own.iter().copied().filter(move |it| it.kind == kind);
     of_kind("ServiceEntry").for_each(|it| service_entry::convert(it, &mut mesh, &mut output));
     of_kind("DestinationRule").for_each(|it| destination::convert(it, &mut mesh, &mut output));
@@ -60,7 +61,7 @@ pub fn convert_istio(documents: &[SourceDocument], options: &IstioOptions) -> Co
     // Policies need every service that routes name, and decide which Gateways may be written.
     access::convert(&own, &mut mesh, &mut output);
     mesh.gateways.retain(|gateway| gateway::write(gateway, &mut output));
-    routes.iter().for_each(|route| route::write(route, &mut mesh, &mut output));
+    route::write(&routes, &mut mesh, &mut output);
     add_renames(&mesh, &mut output);
     output.finish(&objects)
 }

@@ -10,7 +10,7 @@ use regex::bytes::RegexBuilder;
 use serde_json::{Value, json};
 
 use crate::limits;
-use crate::output::non_empty;
+use crate::output::{Draft, non_empty};
 
 /// A condition on a path, header or query parameter.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -136,6 +136,11 @@ impl RequestMatch {
         failures.first().map_or(Ok(both), |failure| Err(*failure))
     }
 
+    pub(crate) fn is_valid(&self) -> bool {
+        let spec = json!({ "rules": [{ "matches": [self.to_json()] }] });
+        Draft::edge("HTTPRoute", "default", "match", spec).check().is_ok()
+    }
+
     /// The precedence of routes; the smallest wins.
     fn rank(&self) -> Rank {
         let (place, length) = match &self.path {
@@ -164,6 +169,11 @@ impl RequestMatch {
             "queryParams": named(&self.query),
         })
     }
+}
+
+/// Whether `wide`, which may be `*` or begin with `*.`, matches every name that `host` does.
+pub(crate) fn covers_host(wide: &str, host: &str) -> bool {
+    wide == host || wide.strip_prefix('*').is_some_and(|end| host.ends_with(end))
 }
 
 /// A match of the rule with that number.

@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use rialto_types::edge::{
-    ClientRules, EdgeRoute, GATEWAY_GROUP, Gateway, MULTICLUSTER_GROUP, ObjectMeta, ObjectName,
-    ReferenceGrant, RouteKind,
+    ClientRules, EdgeRoute, GATEWAY_GROUP, Gateway, ListenerSet, MULTICLUSTER_GROUP, ObjectMeta,
+    ObjectName, ReferenceGrant, RouteKind,
 };
 use rialto_types::id::Timestamp;
 use rialto_types::object::{self, Document, Kind};
@@ -92,9 +92,13 @@ impl Draft {
                 ClientRules::from_annotations(&meta)?;
                 let route = EdgeRoute::parse(kind, meta, &self.spec);
                 let fault = route.faults().next().cloned();
-                fault.map_or(route.rules.map(drop), Err)
+                fault.map_or(route.rules.map(drop), Err)?;
+                check_paths(&self.spec)
             }
             None if self.kind == "Gateway" => Gateway::parse(meta, &self.spec).spec.map(drop),
+            None if self.kind == ListenerSet::KIND => {
+                ListenerSet::parse(meta, &self.spec)?.listeners.map(drop)
+            }
             None => ReferenceGrant::parse(meta.name.namespace, &self.spec).map(drop),
         }
     }
@@ -113,6 +117,19 @@ impl Draft {
         let metadata = pruned(metadata);
         json!({ "apiVersion": version, "kind": self.kind, "metadata": metadata, "spec": self.spec })
     }
+}
+
+/// Gateway API's CRD allows fewer characters in a path than an edge does.
+fn check_paths(spec: &Value) -> Result<(), FieldError> {
+    let rules = spec["rules"].as_array().into_iter().flatten();
+    let matches = rules.filter_map(|rule| rule["matches"].as_array()).flatten();
+    let plain = matches.map(|it| &it["path"]).filter(|it| it["type"] != "RegularExpression");
+    let is_allowed = |it: char| it.is_ascii_alphanumeric() || "-/._~!$&'()*+,;=:@%".contains(it);
+    let is_invalid = |path: &&str| !path.chars().all(is_allowed) || path.contains("//");
+    plain.filter_map(|it| it["value"].as_str()).find(is_invalid).map_or(Ok(()), |path| {
+        let reason = format!("Gateway API does not allow the path `{path}`");
+        Err(FieldError { field: "spec.rules".into(), reason })
+    })
 }
 
 #[derive(Debug, Default)]
@@ -199,6 +216,11 @@ pub(crate) fn import_ref(name: &str) -> Value {
 /// `None` for an empty list, so that the field is left out.
 pub(crate) fn non_empty<T>(items: Vec<T>) -> Option<Vec<T>> {
     (!items.is_empty()).then_some(items)
+}
+
+/// A list of a CORS filter, where Gateway API allows nothing beside `*`.
+pub(crate) fn cors_list(items: Vec<String>) -> Option<Vec<String>> {
+    non_empty(if items.iter().any(|it| it == "*") { vec!["*".into()] } else { items })
 }
 
 /// A value without the fields that are `null`.

@@ -25,7 +25,8 @@ fn an_unknown_field_is_never_dropped() {
     for path in inputs() {
         let values = read(&path);
         let is_converted = |it: &(usize, &Value)| {
-            !matches!(it.1["kind"].as_str(), Some("Service" | "Deployment" | "ServiceAccount"))
+            let kind = it.1["kind"].as_str();
+            !matches!(kind, Some("Service" | "Deployment" | "Rollout" | "ServiceAccount"))
         };
         for (number, value) in values.iter().enumerate().filter(is_converted) {
             for (pointer, field) in mappings(&value["spec"], "/spec", "spec") {
@@ -45,6 +46,30 @@ fn an_unknown_field_is_never_dropped() {
         }
     }
     assert!(count > 100, "only {count} mappings");
+}
+
+#[test]
+fn tls_hosts_beyond_a_gateways_listeners_go_to_a_listener_set() {
+    let ingress = |number: usize| {
+        json!({
+            "apiVersion": "networking.k8s.io/v1", "kind": "Ingress",
+            "metadata": { "name": format!("site-{number}") },
+            "spec": {
+                "tls": [{ "secretName": "site" }], "rules": [{ "host": format!("h{number}.test") }],
+                "defaultBackend": { "service": { "name": "web", "port": { "number": 80 } } },
+            },
+        })
+    };
+    let text = render(&convert(Path::new("ingress"), (1..=64).map(ingress).collect()));
+    for expected in [
+        "allowedListeners: {namespaces:{from:Same}}",
+        "ListenerSet {name:ingress,namespace:shop}\n  - {allowedRoutes:{namespaces:{from:Same}},\
+         hostname:h64.test,name:https-64,",
+        "[{name:ingress,namespace:shop,sectionName:https-63}]",
+        "[{kind:ListenerSet,name:ingress,namespace:shop,sectionName:https-64}]",
+    ] {
+        assert!(text.contains(expected), "{expected} is not in {text}");
+    }
 }
 
 fn mappings(value: &Value, pointer: &str, field: &str) -> Vec<(String, String)> {

@@ -153,11 +153,9 @@ impl Input {
         let cluster = options.connect().await?;
         let mut documents = Vec::new();
         for (kind, versions) in kinds {
-            let Some((resource, mut objects)) = cluster.list_custom(kind, versions).await? else {
+            let Some((resource, objects)) = cluster.list_custom(kind, versions).await? else {
                 continue;
             };
-            // Of two objects that conflict, Istio and ingress-nginx use the older.
-            objects.sort_by_key(|object| object.metadata.creation_timestamp.clone());
             for object in objects {
                 let mut value = json!(object);
                 value["apiVersion"] = resource.api_version.as_str().into();

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::input::{Field, Labels};
 use crate::limits;
-use crate::output::non_empty;
+use crate::output::cors_list;
 
 const PREFIX: &str = "nginx.ingress.kubernetes.io/";
 
@@ -120,6 +120,15 @@ impl<'a> Settings<'a> {
         self.annotations.get(&format!("{PREFIX}{name}"))
     }
 
+    /// The hosts of `server-alias`, which is refused.
+    pub(super) fn aliases(&self) -> Vec<String> {
+        let field = self.field("server-alias");
+        field.refuse("an alias is not served; add a rule for its host");
+        let text = field.text().unwrap_or_default().to_lowercase();
+        let names = text.split([',', ' ']).filter(|it| !it.is_empty() && !it.starts_with('~'));
+        names.map(str::to_owned).collect()
+    }
+
     /// Whether some clients may not reach the paths.
     pub(super) fn restricts(&self) -> bool {
         self.is_closed || self.client_rules.keys().any(|key| key.ends_with("-clients"))
@@ -184,7 +193,7 @@ fn cors<'a>(get: &impl Fn(&str) -> Field<'a>) -> Option<Value> {
     let list = |name: &str, default: &str| {
         let text = get(name).text().unwrap_or_else(|| default.into());
         let items = text.split(',').map(str::trim).filter(|it| !it.is_empty());
-        non_empty(items.map(str::to_owned).collect())
+        cors_list(items.map(str::to_owned).collect())
     };
     let origins = list("cors-allow-origin", "*");
     // Browsers ignore nginx's credentials beside `*`, but an edge would echo the origin.
@@ -195,7 +204,7 @@ fn cors<'a>(get: &impl Fn(&str) -> Field<'a>) -> Option<Value> {
         "allowHeaders": list("cors-allow-headers", HEADERS),
         "exposeHeaders": list("cors-expose-headers", ""),
         "allowCredentials": get("cors-allow-credentials").flag() != Some(false) && !is_open,
-        "maxAge": get("cors-max-age").number().unwrap_or(1_728_000),
+        "maxAge": get("cors-max-age").number().unwrap_or(1_728_000).max(1),
     });
     get("enable-cors").flag()?.then(|| json!({ "type": "CORS", "cors": cors }))
 }

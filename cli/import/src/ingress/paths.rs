@@ -76,6 +76,8 @@ struct Selection {
     /// A regular expression for all that nginx matches, if that is more than `pattern` does, or
     /// if `pattern` has a lower precedence than in nginx.
     wider: Option<String>,
+    /// False if no route can have the path; `pattern` then covers it.
+    is_valid: bool,
 }
 
 fn select((_, settings, own): Entry<'_, '_>, all: &[Entry<'_, '_>]) -> Selection {
@@ -114,7 +116,17 @@ fn select((_, settings, own): Entry<'_, '_>, all: &[Entry<'_, '_>]) -> Selection
         "Exact" | "Prefix" => None,
         _ => Some(format!("{}.*", regex::escape(path))),
     };
-    Selection { pattern, rewrite, wider }
+    let is_valid = |it: &Pattern| RequestMatch::of_path(it.clone()).is_valid();
+    if is_valid(&pattern) && wider.clone().is_none_or(|it| is_valid(&Pattern::Regex(it))) {
+        return Selection { pattern, rewrite, wider, is_valid: true };
+    }
+    let wider = format!("(?i){}.*", Pattern::Regex(path.into()).literal_prefix());
+    Selection {
+        pattern: Pattern::Regex(wider.clone()),
+        rewrite,
+        wider: Some(wider),
+        is_valid: false,
+    }
 }
 
 /// The rules for one path; `all` has the paths of its ingress class.
@@ -134,14 +146,18 @@ pub(super) fn rules<'a>(entry: Entry<'_, 'a>, all: &[Entry<'_, 'a>]) -> Vec<Valu
         own.field.refuse("an earlier Ingress has this host and path; keep one");
         return Vec::new();
     }
-    let Selection { pattern, rewrite, wider } = select(entry, all);
+    let Selection { pattern, rewrite, wider, is_valid } = select(entry, all);
     let matches = |pattern: &Pattern| match pattern {
         Pattern::Any => json!([{ "path": { "type": "PathPrefix", "value": "/" } }]),
         Pattern::Exact(_) | Pattern::Prefix(_) | Pattern::Segments(_) | Pattern::Regex(_) => {
             json!([RequestMatch::of_path(pattern.clone()).to_json()])
         }
     };
-    if wider.is_some() {
+    if !is_valid {
+        own.field.get("path").refuse(
+            "a route cannot have this path, so those that begin like it respond with status 500",
+        );
+    } else if wider.is_some() {
         own.field.get("path").approximate(match matches!(pattern, Pattern::Regex(_)) {
             true => "a regular expression ranks below exact paths and prefixes",
             false => "matches whole segments and their case, unlike in nginx",
@@ -151,7 +167,7 @@ pub(super) fn rules<'a>(entry: Entry<'_, 'a>, all: &[Entry<'_, 'a>]) -> Vec<Valu
         let reason = "only `/$2` after `(/|$)(.*)` and `/$1` after `/(.*)` are converted";
         settings.field("rewrite-target").refuse(format!("{reason}; other paths respond with 500"));
     }
-    let is_open = !settings.is_closed && is_unobstructed(entry, &pattern, all);
+    let is_open = is_valid && !settings.is_closed && is_unobstructed(entry, &pattern, all);
     let mut rules = match (&own.backend, rewrite, &settings.redirect) {
         (_, _, Some(redirect)) if is_open => {
             vec![json!({ "matches": matches(&pattern), "filters": [redirect] })]

@@ -20,6 +20,7 @@ use crate::output::{Draft, Output, import_ref, non_empty};
 use authentication::{Issuers, PeerPolicy};
 use rules::{Action, Rule};
 use scope::Scope;
+pub(super) use scope::gateway_pods;
 
 struct Policy<'a> {
     scope: Scope<'a>,
@@ -134,6 +135,9 @@ fn service_specs<'a>(
     let selected: Vec<_> = policies.iter().filter(selects).collect();
     let is_allow = |policy: &&&Policy<'a>| policy.action == Action::Allow && !policy.is_dry_run;
     let allow_count = selected.iter().filter(is_allow).count();
+    // In Istio both the waypoint and the pod must allow a call; here one policy is enough.
+    let at_waypoint = selected.iter().filter(is_allow).filter(|it| it.scope.has_targets).count();
+    let has_two_layers = 0 < at_waypoint && at_waypoint < allow_count;
     let tokens = authentication::providers(service, issuers, mesh);
     let providers = tokens.as_ref().map(|(_, providers)| &providers[..]);
     let (mut specs, mut allowed) = (Specs::new(), Vec::new());
@@ -143,7 +147,14 @@ fn service_specs<'a>(
             && policy.action == Action::Allow
             && allow_count > usize::from(!policy.is_dry_run);
         policy.scope.report_partial(service, would_open, mesh);
-        let rules = if would_open { &[][..] } else { &policy.rules };
+        let is_layered = has_two_layers && is_allow(&policy);
+        if is_layered {
+            policy.scope.object.root.get("kind").refuse(format!(
+                "allows nobody at `{service}`, which has ALLOW policies with and without \
+                 `targetRefs`; write one AccessPolicy for the calls that both allow"
+            ));
+        }
+        let rules = if would_open || is_layered { &[][..] } else { &policy.rules };
         for mut spec in rules::specs(rules, policy.action, providers) {
             spec["mode"] = policy.is_dry_run.then_some("Audit").into();
             specs.push((policy.scope.object, spec));

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::mesh::{Mesh, read_export, subset_name};
+use super::mesh::{Mesh, NOT_EXPORTED, is_exported, subset_name};
 use crate::input::{Field, Object};
 use crate::inventory::ServiceKey;
 use crate::output::{Draft, Output, import_ref, pruned, stem};
@@ -15,7 +15,9 @@ pub(super) fn convert(object: &Object<'_>, mesh: &mut Mesh<'_>, output: &mut Out
     let Some(service) = mesh.service(spec.get("host"), &object.namespace) else {
         return spec.refuse("`host` is neither a service nor the host of a converted ServiceEntry");
     };
-    read_export(spec);
+    if !is_exported(object, &service.namespace) {
+        return spec.refuse(NOT_EXPORTED);
+    }
     if write_policy(spec.get("trafficPolicy"), &service, output) {
         mesh.affect(&service);
     }

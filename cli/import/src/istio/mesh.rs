@@ -86,14 +86,23 @@ impl<'a> Mesh<'a> {
 pub(super) const NOT_A_SERVICE: &str =
     "expected a service's short name, its `cluster.local` name, or a converted ServiceEntry's host";
 
-/// Reads the `exportTo` of a VirtualService or DestinationRule.
-pub(super) fn read_export(spec: Field<'_>) {
-    let field = spec.get("exportTo");
+/// Whether the `exportTo` of a VirtualService or DestinationRule includes a namespace.
+pub(super) fn is_exported(object: &Object<'_>, namespace: &str) -> bool {
+    let field = object.spec().get("exportTo");
     let namespaces = field.texts();
-    if !namespaces.is_empty() && !namespaces.iter().any(|it| it == "*") {
+    if namespaces.is_empty() || namespaces.iter().any(|it| it == "*") {
+        return true;
+    }
+    let is_named = |it: &String| it == namespace || (it == "." && object.namespace == namespace);
+    let is_listed = namespaces.iter().any(is_named);
+    if is_listed {
         field.leave_out("the result applies to callers of every namespace");
     }
+    is_listed
 }
+
+pub(super) const NOT_EXPORTED: &str =
+    "`exportTo` lacks the service's namespace, but the result would apply to all of its callers";
 
 pub(super) fn subset_name(service: &ServiceKey, subset: &str) -> String {
     format!("{}-{subset}", service.name)

@@ -2,17 +2,21 @@
 
 mod fault;
 mod filters;
+mod hosts;
 mod http;
 mod parent;
 mod stream;
 
 use serde_json::json;
 
-use super::mesh::{IstioGateway, Listener, Mesh, NOT_A_SERVICE, read_export};
+use super::access::gateway_pods;
+use super::mesh::{IstioGateway, Listener, Mesh, NOT_A_SERVICE, NOT_EXPORTED, is_exported};
 use crate::input::{Field, Object};
 use crate::inventory::ServiceKey;
+use crate::matches::covers_host;
 use crate::output::{Output, import_ref};
-use parent::{Parent, ParentRef};
+use hosts::Attachment;
+use parent::Parent;
 
 pub(super) struct VirtualService<'a> {
     object: &'a Object<'a>,
@@ -25,7 +29,6 @@ pub(super) struct VirtualService<'a> {
 /// Reads the hosts and gateways, and makes every service that the object names known.
 pub(super) fn read<'a>(object: &'a Object<'a>, mesh: &mut Mesh<'_>) -> VirtualService<'a> {
     let spec = object.spec();
-    read_export(spec);
     let named = spec.get("gateways").items();
     let is_default = named.is_empty() && !spec.get("gateways").is_refused();
     let (in_mesh, gateways): (Vec<_>, Vec<_>) =
@@ -51,64 +54,113 @@ pub(super) fn read<'a>(object: &'a Object<'a>, mesh: &mut Mesh<'_>) -> VirtualSe
     VirtualService { object, services, hosts, gateways }
 }
 
-pub(super) fn write(route: &VirtualService<'_>, mesh: &mut Mesh<'_>, output: &mut Output) {
-    let VirtualService { object, services, hosts, gateways } = route;
-    let spec = object.spec();
+/// `routes` has the older first.
+pub(super) fn write(routes: &[VirtualService<'_>], mesh: &mut Mesh<'_>, output: &mut Output) {
+    let mut attachments = Vec::new();
+    for route in routes {
+        let object = route.object;
+        let mut parents = service_parents(route, mesh, output);
+        for parent in &parents {
+            http::write(parent, &[object], false, mesh, output);
+        }
+        let own = attach(route, mesh);
+        let mut refs = Vec::new();
+        for attachment in &own {
+            if !refs.contains(&attachment.listener) {
+                refs.push(attachment.listener.clone());
+            }
+        }
+        if !refs.is_empty() && !object.spec().get("exportTo").is_refused() {
+            parents.push(Parent { object, service: None, hostnames: Vec::new(), refs });
+        }
+        for key in ["http", "tcp", "tls"].into_iter().filter(|_| parents.is_empty()) {
+            let reason = "is not written, because it applies to no service and no listener";
+            if key != "http" || own.is_empty() {
+                object.spec().get(key).refuse(reason);
+            }
+        }
+        for parent in &parents {
+            stream::write(parent, "tcp", mesh, output);
+            stream::write(parent, "tls", mesh, output);
+        }
+        attachments.extend(own);
+    }
+    hosts::write(&attachments, mesh, output);
+}
+
+fn service_parents<'a>(
+    route: &VirtualService<'a>,
+    mesh: &mut Mesh<'_>,
+    output: &mut Output,
+) -> Vec<Parent<'a>> {
+    let object = route.object;
+    let rejects = |rule: Field<'_>| {
+        rule.get("directResponse").exists() || fault::aborts_all(rule.get("fault"))
+    };
     let mut parents = Vec::new();
-    for (field, service) in services {
-        if !mesh.routed.insert(service.clone()) {
-            field.refuse(format!("another VirtualService routes `{service}`; keep one"));
+    for (field, service) in &route.services {
+        if !is_exported(object, &service.namespace) {
+            field.refuse(NOT_EXPORTED);
+        } else if mesh.routed.insert(service.clone()) {
+            mesh.affect(service);
+            let refs = vec![(import_ref(&service.name), None)];
+            parents.push(Parent {
+                object,
+                service: Some(service.clone()),
+                hostnames: vec![],
+                refs,
+            });
             continue;
         }
-        mesh.affect(service);
-        parents.push(Parent {
-            object,
-            service: Some(service.clone()),
-            hostnames: Vec::new(),
-            refs: vec![(import_ref(&service.name), None)],
-        });
+        field.refuse(format!("another VirtualService routes `{service}`; keep one"));
+        let is_private = !is_exported(object, "*");
+        if is_private && object.spec().get("http").items().into_iter().any(rejects) {
+            output.report.errors.push(format!(
+                "{} rejects calls to `{service}` only from its `exportTo` namespaces; replace it \
+                 with an AuthorizationPolicy",
+                object.title()
+            ));
+        }
     }
-    let mut refs = Vec::new();
-    for (field, name) in gateways {
+    parents
+}
+
+fn attach<'a>(route: &VirtualService<'a>, mesh: &Mesh<'_>) -> Vec<Attachment<'a>> {
+    let object = route.object;
+    let mut attachments = Vec::new();
+    for (field, name) in &route.gateways {
         let (namespace, name) = name.split_once('/').unwrap_or((&object.namespace, name));
         let is_named =
             |it: &&IstioGateway<'_>| it.object.namespace == namespace && it.object.name == name;
-        match mesh.gateways.iter().find(is_named) {
-            Some(gateway) => refs.extend(listener_refs(gateway, route)),
-            None => field.refuse("this Gateway is not in the input, or is not written"),
+        let Some(gateway) = mesh.gateways.iter().find(is_named) else {
+            field.refuse("this Gateway is not in the input, or is not written");
+            continue;
+        };
+        let pods = if gateway.selector.is_empty() { vec![] } else { gateway_pods(gateway, mesh) };
+        let assumed = pods.is_empty().then_some(mesh.options.root_namespace.as_str());
+        let mut homes = pods.iter().map(|it| it.0.as_str()).chain(assumed);
+        if let Some(home) = homes.find(|it| !is_exported(object, it)) {
+            object.spec().get("exportTo").refuse(format!(
+                "lacks `{home}`, where the Gateway's pods are taken to run, so its rules have no \
+                 backend at the edge"
+            ));
+        }
+        let admits = |it: &&Listener| {
+            !(it.tls.redirects && it.protocol == "HTTP")
+                && it.namespace.as_ref().is_none_or(|only| *only == object.namespace)
+        };
+        for it in gateway.listeners.iter().filter(admits) {
+            let parent =
+                json!({ "namespace": namespace, "name": gateway.name, "sectionName": it.name });
+            let own = it.hostname.as_deref().unwrap_or("*");
+            for host in &route.hosts {
+                let narrower = if covers_host(own, host) { host.as_str() } else { own };
+                if covers_host(host, narrower) {
+                    let listener = (parent.clone(), Some((it.protocol, it.port)));
+                    attachments.push(Attachment { object, listener, host: narrower.to_owned() });
+                }
+            }
         }
     }
-    if !refs.is_empty() {
-        let has_any = hosts.iter().any(|host| host == "*");
-        let hostnames = if has_any { Vec::new() } else { hosts.clone() };
-        parents.push(Parent { object, service: None, hostnames, refs });
-    }
-    for key in ["http", "tcp", "tls"].into_iter().filter(|_| parents.is_empty()) {
-        spec.get(key).refuse("is not written, because it applies to no service and no listener");
-    }
-    for parent in &parents {
-        http::write(parent, mesh, output);
-        stream::write(parent, "tcp", mesh, output);
-        stream::write(parent, "tls", mesh, output);
-    }
-}
-
-/// A reference to each listener that serves one of the route's hosts.
-fn listener_refs(gateway: &IstioGateway<'_>, route: &VirtualService<'_>) -> Vec<ParentRef> {
-    let covers = |wide: &str, host: &str| {
-        wide == host || wide.strip_prefix('*').is_some_and(|end| host.ends_with(end))
-    };
-    let serves = |listener: &&Listener| {
-        let own = listener.hostname.as_deref().unwrap_or("*");
-        !(listener.tls.redirects && listener.protocol == "HTTP")
-            && listener.namespace.as_ref().is_none_or(|only| *only == route.object.namespace)
-            && route.hosts.iter().any(|host| covers(own, host) || covers(host, own))
-    };
-    let namespace = &gateway.object.namespace;
-    let reference = |it: &Listener| {
-        let parent =
-            json!({ "namespace": namespace, "name": gateway.name, "sectionName": it.name });
-        (parent, Some((it.protocol, it.port)))
-    };
-    gateway.listeners.iter().filter(serves).map(reference).collect()
+    attachments
 }

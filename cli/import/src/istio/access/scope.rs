@@ -13,6 +13,8 @@ pub(super) struct Scope<'a> {
     /// It may select anything in its namespace, as a policy of a waypoint does.
     is_uncertain: bool,
     pub(super) is_in_root: bool,
+    /// A waypoint or gateway enforces it, and not the pods.
+    pub(super) has_targets: bool,
 }
 
 impl<'a> Scope<'a> {
@@ -22,7 +24,8 @@ impl<'a> Scope<'a> {
         let mut is_uncertain = !labels.is_clean() || !spec.get("selector").is_clean();
         let single = Some(spec.get("targetRef")).filter(|it| it.exists());
         let mut services = Vec::new();
-        for target in spec.get("targetRefs").items().into_iter().chain(single) {
+        let targets: Vec<_> = spec.get("targetRefs").items().into_iter().chain(single).collect();
+        for target in &targets {
             target.get("group").accept();
             match (target.get("kind").text().as_deref(), target.get("name").text()) {
                 (Some("Service"), Some(name)) => services.push(name),
@@ -36,7 +39,14 @@ impl<'a> Scope<'a> {
         if selector.is_empty() && services.is_empty() {
             spec.approximate("has no selector, but covers only the services of the input");
         }
-        Self { object, selector, services, is_uncertain, is_in_root }
+        Self {
+            object,
+            selector,
+            services,
+            is_uncertain,
+            is_in_root,
+            has_targets: !targets.is_empty(),
+        }
     }
 
     pub(super) fn coverage(&self, service: &ServiceKey, mesh: &Mesh<'_>) -> Coverage {
@@ -135,7 +145,7 @@ impl<'a> Scope<'a> {
 }
 
 /// The namespace and labels of a Gateway's pods, and whether those are all of their labels.
-pub(super) fn gateway_pods<'m>(
+pub(in crate::istio) fn gateway_pods<'m>(
     gateway: &IstioGateway<'_>,
     mesh: &'m Mesh<'_>,
 ) -> Vec<(&'m String, &'m Labels, bool)> {

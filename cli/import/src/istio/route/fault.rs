@@ -9,16 +9,32 @@ use crate::limits;
 use crate::matches::{NoIntersection, Pattern, RuleMatch};
 use crate::output::{Draft, Output, import_ref, non_empty};
 
-/// Whether the fault rejects every request as a client's error. That is access control, so it must
-/// not end as faults do.
-pub(super) fn blocks(fault: Field<'_>) -> bool {
-    let abort = fault.get("abort");
-    let is_denial = abort.get("httpStatus").number().is_some_and(|it| (400..500).contains(&it));
-    let blocks = is_denial && percent(abort) == 100;
-    if blocks {
-        fault.refuse("would end within an hour, so the rule gets no backend; use an AccessPolicy");
+pub(super) fn aborts_all(fault: Field<'_>) -> bool {
+    percent(fault.get("abort")) >= 100
+}
+
+/// Whether the rule with that number aborts every request, and no TrafficPolicy can do so for it.
+/// Only a server's error may end as faults do; any other status is access control.
+pub(super) fn blocks(fault: Field<'_>, rule: usize, matches: &[RuleMatch], at_edge: bool) -> bool {
+    if !aborts_all(fault) {
+        return false;
     }
-    blocks
+    // A field is clean only after it has been read.
+    effects(fault);
+    let status = fault.get("abort").get("httpStatus").number();
+    let reason = if status.is_some_and(|it| !(500..600).contains(&it)) {
+        "would end within an hour, so the rule gets no backend; use an AccessPolicy"
+    } else if at_edge
+        || status.is_none()
+        || !fault.is_clean()
+        || selections(rule, matches).is_none()
+    {
+        "no TrafficPolicy can abort just these requests, so the rule gets no backend"
+    } else {
+        return false;
+    };
+    fault.refuse(reason);
+    true
 }
 
 /// `faults` has the field of each rule, and `matches` their matches in order.
@@ -39,9 +55,7 @@ pub(super) fn write(
             continue;
         }
         let effects = effects(*field);
-        let own = matches.iter().filter(|it| it.rule == number);
-        let selections: Option<Vec<_>> = own.map(|it| headers_of(it, matches)).collect();
-        let Some(selections) = selections.and_then(non_empty) else {
+        let Some(selections) = selections(number, matches) else {
             field.refuse("a fault selects only by exact headers, and cannot skip earlier rules");
             continue;
         };
@@ -61,8 +75,16 @@ pub(super) fn write(
     let spec = json!({ "targetRefs": [import_ref(&service.name)], "faults": converted });
     let name = format!("{}-faults", service.name);
     if let Err(error) = output.add(&Draft::new("TrafficPolicy", &service.namespace, &name, spec)) {
+        if faults.iter().any(|it| !it.is_refused() && aborts_all(*it)) {
+            output.report.errors.push(format!("`{service}` would lose an abort: {error}"));
+        }
         faults.iter().for_each(|it| it.refuse(error.to_string()));
     }
+}
+
+fn selections(rule: usize, matches: &[RuleMatch]) -> Option<Vec<Vec<Value>>> {
+    let own = matches.iter().filter(|it| it.rule == rule);
+    non_empty(own.map(|it| headers_of(it, matches)).collect::<Option<_>>()?)
 }
 
 /// The headers that select exactly the requests which reach this match.

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use rialto_types::duration;
 use serde_json::{Value, json};
 
 use super::parent::Backends;
 use crate::input::Field;
 use crate::limits;
 use crate::matches::{Pattern, RuleMatch};
-use crate::output::non_empty;
+use crate::output::{cors_list, non_empty};
 
 #[derive(Debug, Default)]
 pub(super) struct Rewrite {
@@ -98,11 +99,11 @@ fn cors(policy: Field<'_>) -> Option<Value> {
     let exact = policy.get("allowOrigins").items().into_iter().map(|it| it.get("exact").text());
     origins.extend(exact.flatten());
     let age = policy.get("maxAge").duration();
-    let age = age.and_then(|it| rialto_types::duration::parse(&it).ok()).map(|it| it.as_secs());
+    let age = age.and_then(|it| duration::parse(&it).ok()).map(|it| it.as_secs().max(1));
     let cors = json!({
-        "allowOrigins": non_empty(origins),
-        "allowMethods": non_empty(policy.get("allowMethods").texts()),
-        "allowHeaders": non_empty(policy.get("allowHeaders").texts()),
+        "allowOrigins": cors_list(origins),
+        "allowMethods": cors_list(policy.get("allowMethods").texts()),
+        "allowHeaders": cors_list(policy.get("allowHeaders").texts()),
         "exposeHeaders": non_empty(policy.get("exposeHeaders").texts()),
         "allowCredentials": policy.get("allowCredentials").flag(),
         "maxAge": age,
@@ -126,31 +127,52 @@ pub(super) fn mirrors(rule: Field<'_>, backends: &mut Backends<'_, '_>) -> Vec<V
     [first].into_iter().chain(others).filter_map(mirror).collect()
 }
 
-pub(super) fn timeouts_and_retry(rule: Field<'_>, http: Field<'_>) -> (Option<Value>, Value) {
+pub(super) fn timeouts(rule: Field<'_>, at_edge: bool) -> Option<Value> {
+    let field = rule.get("retries").get("perTryTimeout");
+    let request = rule.get("timeout").duration();
+    let length = |text: &str| duration::parse(text).ok().filter(|it| !it.is_zero());
+    let total = request.as_deref().and_then(length);
+    // The request's timeout ends a longer attempt first.
+    let attempt = field.duration().filter(|it| total.is_none() || length(it) <= total);
+    if attempt.is_some() {
+        field.approximate(match at_edge {
+            true => "an edge does not retry after it",
+            false => "only an idempotent request is retried after it",
+        });
+    }
+    (request.is_some() || attempt.is_some())
+        .then(|| json!({ "request": request, "backendRequest": attempt }))
+}
+
+pub(super) fn retry(rule: Field<'_>, http: Field<'_>, at_edge: bool) -> Option<Value> {
     let retries = rule.get("retries");
-    let (request, attempt) = (rule.get("timeout").duration(), retries.get("perTryTimeout"));
-    attempt.approximate("only an idempotent request is retried after it");
-    let timeouts = (request.is_some() || attempt.exists())
-        .then(|| json!({ "request": request, "backendRequest": attempt.duration() }));
     if !retries.exists() {
         if rule.get("route").exists() {
             http.approximate(
                 "Istio's two default retries apply to failed connections, not to gRPC statuses",
             );
         }
-        return (timeouts, json!({ "attempts": limits::ISTIO_RETRIES_DEFAULT }));
+        return (!at_edge).then(|| json!({ "attempts": limits::ISTIO_RETRIES_DEFAULT }));
+    }
+    if at_edge {
+        for key in ["attempts", "retryOn", "backoff"] {
+            retries.get(key).leave_out(
+                "an edge retries only failed connections, because Gateway API's standard CRDs \
+                 have no `retry`",
+            );
+        }
+        return None;
     }
     let (attempts, max) = (retries.get("attempts"), u64::from(limits::ROUTE_RETRIES_MAX));
     let count = attempts.number().unwrap_or(0);
     if count > max {
         attempts.approximate(format!("a route retries at most {max} times"));
     }
-    let retry = json!({
+    Some(json!({
         "attempts": count.min(max),
         "codes": non_empty(retry_codes(retries.get("retryOn"))),
         "backoff": retries.get("backoff").duration(),
-    });
-    (timeouts, retry)
+    }))
 }
 
 fn retry_codes(field: Field<'_>) -> Vec<u16> {

@@ -9,114 +9,231 @@ use serde_json::{Value, json};
 
 use super::parent::{Backends, Parent};
 use super::{fault, filters};
-use crate::input::Field;
+use crate::input::{Field, Object};
 use crate::istio::mesh::Mesh;
 use crate::limits;
 use crate::matches::{Pattern, RequestMatch, RuleMatch, keep_order};
 use crate::output::{Draft, Output, non_empty};
 
 struct Rule<'a> {
+    object: &'a Object<'a>,
+    /// Its place in the VirtualService.
+    index: usize,
     field: Field<'a>,
+    /// Each match, without its refused conditions.
+    matches: Vec<(Field<'a>, RequestMatch)>,
     /// Everything but the matches and a rewrite of the path.
     action: Value,
     rewrite: filters::Rewrite,
-    /// Whether it keeps requests from every backend.
-    rejects: bool,
 }
 
-pub(super) fn write(parent: &Parent<'_>, mesh: &mut Mesh<'_>, output: &mut Output) {
-    let http = parent.object.spec().get("http");
-    let (fields, refs) = (http.items(), parent.refs_for(&["HTTP", "HTTPS"], None));
-    if fields.is_empty() || refs.is_empty() {
+impl Rule<'_> {
+    /// Whether it keeps requests from every backend.
+    fn rejects(&self) -> bool {
+        self.action["backendRefs"].is_null()
+    }
+
+    fn close(&mut self) {
+        self.field.approximate("the rule has no backend, so its requests get status 500");
+        self.action = json!({});
+        self.rewrite = filters::Rewrite::default();
+    }
+
+    fn destinations(&self) -> Vec<(&str, Option<String>)> {
+        let host = |it: Field<'_>| it.get("destination").get("host").text();
+        let route = self.field.get("route").items().into_iter();
+        route.map(|it| (self.object.namespace.as_str(), host(it))).collect()
+    }
+}
+
+/// Writes the rules of the VirtualServices `sources` as one list. With `has_wider_host`, other
+/// routes would get the requests that match none of them.
+pub(super) fn write(
+    parent: &Parent<'_>,
+    sources: &[&Object<'_>],
+    has_wider_host: bool,
+    mesh: &mut Mesh<'_>,
+    output: &mut Output,
+) {
+    let (refs, now) = (parent.refs_for(&["HTTP", "HTTPS"], None), mesh.options.now);
+    let rules = read_rules(parent, sources, mesh, output);
+    if rules.is_empty() {
         return;
     }
-    let now = mesh.options.now;
-    let mut backends = Backends { parent, kind: "HTTPRoute", mesh, output };
-    let rules: Vec<_> = fields.iter().map(|field| read_rule(*field, http, &mut backends)).collect();
-    let by_segments = rules.iter().any(|rule| rule.rewrite.path.is_some());
-    let mut matches = Vec::new();
-    for (number, rule) in rules.iter().enumerate() {
-        for request in read_matches(rule, by_segments) {
-            matches.push(RuleMatch { rule: number, written_path: request.path.clone(), request });
-        }
-    }
+    let matches = merged_matches(&rules);
     let draft = |rules: &[Value]| {
         let hostnames = non_empty(parent.hostnames.clone());
         let spec = json!({ "parentRefs": refs, "hostnames": hostnames, "rules": rules });
         parent.draft("HTTPRoute", spec)
     };
-    let converted = ordered_rules(&rules, &matches).unwrap_or_default();
+    let mut converted = ordered_rules(&rules, &matches).unwrap_or_default();
+    let is_total = matches.iter().any(|it| it.request == RequestMatch::default());
+    if has_wider_host && !is_total && !converted.is_empty() {
+        converted.push(json!({}));
+        let difference = "a request that matches no rule gets status 500 instead of 404, so that \
+                          it does not reach a wider host";
+        sources.iter().for_each(|it| it.spec().get("hosts").approximate(difference));
+    }
     let drafts: Vec<Draft> = converted.chunks(limits::ROUTE_RULES_MAX).map(&draft).collect();
     let error = drafts.iter().find_map(|draft| draft.check().err()).map(|it| it.to_string());
     if drafts.is_empty() || error.is_some() {
         let cause = error.unwrap_or_else(|| "it has too many matches, or none converts".into());
-        // Without any rule, the report must still show the refused matches.
-        let field = if matches.is_empty() { parent.object.root.get("kind") } else { http };
-        field.refuse(format!("every request fails, because {cause}"));
-        // If even this is invalid, so are the hosts, and nothing serves them.
-        return drop(output.add(&draft(&[json!({})])));
+        for object in sources {
+            // Without any rule, the report must still show the refused matches.
+            let http = object.spec().get("http");
+            let field = if matches.is_empty() { object.root.get("kind") } else { http };
+            field.refuse(format!("every request fails, because {cause}"));
+        }
+        // If even this is invalid, so are the hosts, and only a wider one could serve them.
+        let closed = draft(&[json!({})]);
+        return if has_wider_host {
+            output.add_or_fail(&closed)
+        } else {
+            drop(output.add(&closed))
+        };
     }
     if drafts.len() > 1 {
-        http.approximate("needs several routes, and the older one wins a tie: apply them in order");
+        let difference = "needs several routes, and the older one wins a tie: apply them in order";
+        parent.object.spec().get("http").approximate(difference);
     }
-    drafts.iter().for_each(|draft| output.add_or_fail(draft));
+    // Routes of the same age go by name, where `-10` is before `-2`.
+    let mut first: Option<String> = None;
+    for mut draft in drafts {
+        draft.name = first.clone().unwrap_or(draft.name);
+        match output.add(&draft) {
+            Ok(name) => first = first.or(Some(name)),
+            Err(error) => output.report.errors.push(error.to_string()),
+        }
+    }
     let faults: Vec<_> = rules.iter().map(|rule| rule.field.get("fault")).collect();
     fault::write(parent.service.as_ref(), &faults, &matches, now, output);
 }
 
-fn read_rule<'a>(field: Field<'a>, http: Field<'_>, backends: &mut Backends<'_, '_>) -> Rule<'a> {
+fn read_rules<'a>(
+    parent: &Parent<'_>,
+    sources: &[&'a Object<'a>],
+    mesh: &mut Mesh<'_>,
+    output: &mut Output,
+) -> Vec<Rule<'a>> {
+    let mut rules = Vec::new();
+    for object in sources {
+        let (http, namespace) = (object.spec().get("http"), &object.namespace);
+        if !std::ptr::eq(*object, sources[0]) {
+            http.approximate(format!(
+                "joins the route of {}, which shares a host and is older or earlier in the input",
+                sources[0].title()
+            ));
+        }
+        let mut backends = Backends { parent, namespace, kind: "HTTPRoute", mesh, output };
+        for (index, field) in http.items().into_iter().enumerate() {
+            rules.push(read_rule(object, index, field, &mut backends));
+        }
+    }
+    let mut written = Vec::new();
+    for number in 0..rules.len() {
+        let rule = &rules[number];
+        written.extend(rule.matches.iter().map(|it| rule_match(number, it.1.clone())));
+        // Leaving a match out is harmless only if its requests still reach the same services.
+        let own = rule.destinations();
+        let diverts = |other: &Rule<'_>| {
+            let may_follow = other.index > rule.index || !std::ptr::eq(other.object, rule.object);
+            may_follow && other.destinations().iter().any(|it| !own.contains(it))
+        };
+        let fault = rule.field.get("fault");
+        let is_lost = !rule.rejects()
+            && !rule.field.get("match").is_clean()
+            && (fault::aborts_all(fault) || rules.iter().any(diverts));
+        if fault::blocks(fault, number, &written, parent.service.is_none()) || is_lost {
+            rules[number].close();
+        }
+    }
+    rules
+}
+
+fn read_rule<'a>(
+    object: &'a Object<'a>,
+    index: usize,
+    field: Field<'a>,
+    backends: &mut Backends<'_, '_>,
+) -> Rule<'a> {
     field.get("name").accept();
+    let at_edge = backends.parent.service.is_none();
     let targets = backends.weighted(field.get("route"));
     let rewrite = filters::Rewrite::read(field.get("rewrite"));
     let redirect = filters::redirect(field.get("redirect"));
     let mut all = filters::modifiers(field);
     all.extend(filters::mirrors(field, backends));
-    let (timeouts, retry) = filters::timeouts_and_retry(field, http);
+    let timeouts = filters::timeouts(field, at_edge);
+    let retry = filters::retry(field, object.spec().get("http"), at_edge);
     let direct = field.get("directResponse");
     direct.refuse("Rialto has no fixed responses in routes, so these requests get status 500");
-    let blocks = fault::blocks(field.get("fault"));
+    let conditions = field.get("match").items().into_iter();
+    let matches = non_empty(conditions.map(|it| (it, read_match(it))).collect());
+    let matches = matches.unwrap_or_else(|| vec![(field.get("match"), RequestMatch::default())]);
+    let is_hidden = at_edge && object.spec().get("exportTo").is_refused();
     // These cannot be what keeps a request from a backend.
     let optional = ["match", "fault", "retries", "timeout", "mirror", "mirrors", "corsPolicy"];
     let action = match (targets, redirect) {
-        _ if blocks || !field.is_clean_except(&optional) => None,
+        _ if is_hidden || !field.is_clean_except(&optional) => None,
         (None, None) => None,
         (None, Some(redirect)) => Some(json!({ "filters": ([all, vec![redirect]].concat()) })),
         (Some(targets), _) => Some(json!({
             "filters": non_empty(all), "backendRefs": targets, "timeouts": timeouts, "retry": retry,
         })),
     };
-    if action.is_none() {
-        field.approximate("the rule has no backend, so its requests get status 500");
+    let action = action.filter(|action| {
+        let refs = backends.parent.refs_for(&["HTTP", "HTTPS"], None);
+        let spec = json!({ "parentRefs": refs, "rules": [action] });
+        let checked = backends.parent.draft("HTTPRoute", spec).check();
+        let refuse = |error| field.refuse(format!("its requests get status 500, because {error}"));
+        checked.map_err(refuse).is_ok()
+    });
+    let mut rule = Rule { object, index, field, matches, action: json!({}), rewrite };
+    match action {
+        Some(action) => rule.action = action,
+        None => rule.close(),
     }
-    let action = action.unwrap_or_else(|| json!({}));
-    let rejects = action["backendRefs"].is_null();
-    let rewrite = if rejects { filters::Rewrite::default() } else { rewrite };
-    Rule { field, action, rewrite, rejects }
+    if rule.rejects() {
+        rule.rewrite = filters::Rewrite::default();
+    }
+    rule
 }
 
-fn read_matches(rule: &Rule<'_>, by_segments: bool) -> Vec<RequestMatch> {
-    let conditions = rule.field.get("match").items();
-    if conditions.is_empty() {
-        let is_usable = rule.rejects || !rule.field.get("match").is_refused();
-        return is_usable.then(RequestMatch::default).into_iter().collect();
+fn rule_match(rule: usize, request: RequestMatch) -> RuleMatch {
+    RuleMatch { rule, written_path: request.path.clone(), request }
+}
+
+/// The matches in Istio's order, where that for all requests goes after other VirtualServices.
+fn merged_matches(rules: &[Rule<'_>]) -> Vec<RuleMatch> {
+    let by_segments = rules.iter().any(|rule| rule.rewrite.path.is_some());
+    let (mut matches, mut last, mut is_last) = (Vec::new(), Vec::new(), false);
+    for (number, rule) in rules.iter().enumerate() {
+        is_last &= rule.index > 0;
+        for (condition, request) in &rule.matches {
+            let mut request = request.clone();
+            if !condition.is_clean() && !rule.rejects() {
+                condition.approximate("the match is left out, so later rules get its requests");
+                continue;
+            }
+            if !condition.is_clean() {
+                condition.approximate("the match applies without its refused conditions");
+            }
+            if let (Pattern::Prefix(prefix), true) = (&request.path, by_segments && !rule.rejects())
+            {
+                let reason = "because of a `rewrite`, it matches whole segments: `/a` and `/a/b`";
+                condition.get("uri").get("prefix").approximate(reason);
+                request.path = Pattern::Segments(prefix.trim_end_matches('/').to_owned());
+            }
+            if request.path == Pattern::Regex(".*".into()) && rule.rewrite.path.is_none() {
+                request.path = Pattern::Any;
+            }
+            is_last |= condition.is_clean() && request == RequestMatch::default();
+            let list = if is_last { &mut last } else { &mut matches };
+            list.push(rule_match(number, request));
+        }
     }
-    let read = |condition: Field<'_>| {
-        let mut request = read_match(condition);
-        if !condition.is_clean() && !rule.rejects {
-            condition.approximate("the match is left out, so later rules get its requests");
-            return None;
-        }
-        if !condition.is_clean() {
-            condition.approximate("the match applies without its refused conditions");
-        }
-        if let (Pattern::Prefix(prefix), true) = (&request.path, by_segments && !rule.rejects) {
-            let difference = "because of a `rewrite`, it matches whole segments: `/a` and `/a/b`";
-            condition.get("uri").get("prefix").approximate(difference);
-            request.path = Pattern::Segments(prefix.trim_end_matches('/').to_owned());
-        }
-        Some(request)
-    };
-    conditions.into_iter().filter_map(read).collect()
+    matches.extend(last);
+    matches
 }
 
 fn read_match(condition: Field<'_>) -> RequestMatch {
@@ -156,12 +273,14 @@ fn pattern(field: Field<'_>) -> Option<Pattern> {
 }
 
 fn ordered_rules(rules: &[Rule<'_>], matches: &[RuleMatch]) -> Option<Vec<Value>> {
-    let ordered = keep_order(matches, |number| rules[number].rejects)?;
+    let ordered = keep_order(matches, |number| rules[number].rejects())?;
     for (earlier, later) in ordered.conflicts {
         let field = rules[later].field.get("match");
-        match rules[earlier].rejects {
-            true => field.refuse(format!("a match is left out: it could outrank rule {earlier}")),
-            false => field.approximate(format!("may outrank rule {earlier} where both match")),
+        let Rule { object, index, .. } = &rules[earlier];
+        let name = format!("rule {index} of {}", object.title());
+        match rules[earlier].rejects() {
+            true => field.refuse(format!("a match is left out: it could outrank {name}")),
+            false => field.approximate(format!("may outrank {name} where both match")),
         }
     }
     let mut converted = Vec::new();

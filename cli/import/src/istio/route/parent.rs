@@ -50,6 +50,8 @@ impl Parent<'_> {
 /// Converts the destinations of one route.
 pub(super) struct Backends<'a, 'm> {
     pub(super) parent: &'a Parent<'a>,
+    /// That of the VirtualService, which its short names refer to.
+    pub(super) namespace: &'a str,
     pub(super) kind: &'static str,
     pub(super) mesh: &'a mut Mesh<'m>,
     pub(super) output: &'a mut Output,
@@ -76,7 +78,7 @@ impl Backends<'_, '_> {
         let (host, subset) = (destination.get("host"), destination.get("subset"));
         let mut port = destination.get("port").get("number").number();
         let subset_text = subset.text();
-        let service = self.mesh.service(host, &object.namespace)?;
+        let service = self.mesh.service(host, self.namespace)?;
         let name = subset_text.map_or(service.name.clone(), |it| subset_name(&service, &it));
         if !self.output.has("ServiceSubset", &service.namespace, &name) {
             subset.approximate(format!("needs the ServiceSubset `{name}`, which is not written"));

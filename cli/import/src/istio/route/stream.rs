@@ -12,7 +12,9 @@ pub(super) fn write(parent: &Parent<'_>, key: &str, mesh: &mut Mesh<'_>, output:
     let (kind, protocol) = if key == "tls" { ("TLSRoute", "TLS") } else { ("TCPRoute", "TCP") };
     let mut taken = BTreeSet::new();
     for rule in parent.object.spec().get(key).items() {
-        let backends = Backends { parent, kind, mesh, output }.weighted(rule.get("route"));
+        let namespace = &parent.object.namespace;
+        let backends =
+            Backends { parent, namespace, kind, mesh, output }.weighted(rule.get("route"));
         let conditions = rule.get("match").items();
         let mut matches = Vec::new();
         for condition in &conditions {
