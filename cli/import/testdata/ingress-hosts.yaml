@@ -71,3 +71,31 @@ spec:
     http:
       paths:
       - {path: '/', pathType: Prefix, backend: {service: {name: older, port: {number: 80}}}}
+---
+apiVersion: networking.k8s.io/v1
+kind: Ingress
+metadata: {name: api, annotations: {nginx.ingress.kubernetes.io/use-regex: 'true'}}
+spec:
+  rules:
+  - host: e.test
+    http:
+      paths:
+      - {path: '/api/.*', backend: {service: {name: api, port: {number: 80}}}}
+      - {path: '/api/.*/cart', backend: {service: {name: cart, port: {number: 80}}}}
+---
+apiVersion: networking.k8s.io/v1
+kind: Ingress
+metadata: {name: orders, annotations: {nginx.ingress.kubernetes.io/use-regex: 'true'}}
+spec:
+  rules:
+  - host: e.test
+    http:
+      paths:
+      - {path: '/api/v[0-9]+/orders', backend: {service: {name: orders, port: {number: 80}}}}
+---
+# Its alias must not reach `wide`.
+apiVersion: networking.k8s.io/v1
+kind: Ingress
+metadata: {name: alias, annotations: {nginx.ingress.kubernetes.io/server-alias: f.example}}
+spec:
+  rules: [{host: f.test}]

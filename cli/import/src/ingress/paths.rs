@@ -1,5 +1,7 @@
 //! The paths of Ingresses as rules.
 
+use std::cmp::Reverse;
+
 use serde_json::{Value, json};
 
 use super::annotations::Settings;
@@ -65,6 +67,8 @@ pub(super) fn read<'a>(object: &Object<'a>, inventory: &Inventory) -> Vec<Ingres
             });
         }
     }
+    // nginx tries the longest regular expression first, and a route the first.
+    paths.sort_by_key(|it| Reverse(it.path.len()));
     paths
 }
 
@@ -163,6 +167,7 @@ pub(super) fn rules<'a>(entry: Entry<'_, 'a>, all: &[Entry<'_, 'a>]) -> Vec<Valu
             false => "matches whole segments and their case, unlike in nginx",
         });
     }
+    report_ties(entry, &pattern, all);
     if rewrite.is_none() {
         let reason = "only `/$2` after `(/|$)(.*)` and `/$1` after `/(.*)` are converted";
         settings.field("rewrite-target").refuse(format!("{reason}; other paths respond with 500"));
@@ -190,22 +195,41 @@ pub(super) fn rules<'a>(entry: Entry<'_, 'a>, all: &[Entry<'_, 'a>]) -> Vec<Valu
     rules
 }
 
-/// Refuses a path that could take requests which nginx gave to a restricted Ingress.
-fn is_unobstructed<'a>(entry: Entry<'_, 'a>, pattern: &Pattern, all: &[Entry<'_, 'a>]) -> bool {
-    let (object, _, own) = entry;
+/// Of two routes with regular expressions the older wins, and in nginx the longer expression.
+fn report_ties<'a>((object, _, own): Entry<'_, 'a>, pattern: &Pattern, all: &[Entry<'_, 'a>]) {
+    let is_regex = |pattern: &Pattern| matches!(pattern, Pattern::Regex(_));
+    for other in all.iter().filter(|it| is_regex(pattern) && !std::ptr::eq(it.0, object)) {
+        if may_precede(other.2, own) && is_regex(&select(*other, all).pattern) {
+            own.field.get("path").approximate(format!(
+                "may take the requests of `{}` in {}; move both paths into one Ingress",
+                other.2.path,
+                other.0.title()
+            ));
+        }
+    }
+}
+
+/// Whether nginx may give `first` a request that both paths match.
+fn may_precede(first: &IngressPath<'_>, second: &IngressPath<'_>) -> bool {
     let start = |path: &str| {
         let plain = Pattern::Regex(path.to_lowercase().replace("(/|$)", "."));
         plain.literal_prefix().to_owned()
     };
+    first.host == second.host && first.path.len() >= second.path.len() && {
+        let (one, two) = (start(&first.path), start(&second.path));
+        two.starts_with(&one) || one.starts_with(&two)
+    }
+}
+
+/// Refuses a path that could take requests which nginx gave to a restricted Ingress.
+fn is_unobstructed<'a>(entry: Entry<'_, 'a>, pattern: &Pattern, all: &[Entry<'_, 'a>]) -> bool {
+    let (object, _, own) = entry;
     let obstructs = |other: &&Entry<'_, 'a>| {
         let (of_other, settings, path) = **other;
         if path.host != own.host || std::ptr::eq(of_other, object) {
             return false;
         }
-        let (one, two) = (start(&own.path), start(&path.path));
-        let may_outrank = *pattern != Pattern::Any
-            && path.path.len() >= own.path.len()
-            && (two.starts_with(&one) || one.starts_with(&two));
+        let may_outrank = *pattern != Pattern::Any && may_precede(path, own);
         let is_same = path.path == own.path && path.kind == own.kind && settings.canary.is_none();
         settings.closes_host
             || (settings.restricts() && is_same)

@@ -105,7 +105,8 @@ impl<'a> Scope<'a> {
         field.refuse("selects no Service of the input");
         output.report.errors.push(format!(
             "{} selects no Service of the input, so its services would stay open; add the output \
-             of `kubectl get services,deployments --all-namespaces -o yaml`",
+             of `kubectl get services,deployments --all-namespaces -o yaml`, or remove the policy \
+             if its pods have no Service",
             self.object.title()
         ));
     }
