@@ -169,7 +169,7 @@ fn close_hosts(
         let named = fields.filter_map(|it| Some((it, it.text()?.to_lowercase())));
         let aliases = settings.aliases().into_iter().map(|it| (settings.field("server-alias"), it));
         for (field, host) in named.chain(aliases) {
-            let is_wider = |it: &&str| *it != host && (it.is_empty() || covers_host(it, &host));
+            let is_wider = |it: &&str| *it != host && (it.is_empty() || **it == wildcard(&host));
             let is_total = served.get(host.as_str()) == Some(&true);
             if is_total || !served.keys().any(is_wider) || !closed.insert(host.clone()) {
                 continue;
@@ -179,11 +179,30 @@ fn close_hosts(
                  not reach a wider host",
             );
             let parents: Vec<_> = edge.https(&host).into_iter().chain([edge.http()]).collect();
-            let spec = json!({ "parentRefs": parents, "hostnames": [host], "rules": [{}] });
+            let rules = [for_one_label(&host, json!({}))];
+            let spec = json!({ "parentRefs": parents, "hostnames": [host], "rules": rules });
             let name = format!("{}-unmatched", object.name);
             output.add_or_fail(&Draft::edge("HTTPRoute", &object.namespace, &name, spec));
         }
     }
+}
+
+/// The wildcard host that matches a host in nginx.
+fn wildcard(host: &str) -> String {
+    format!("*.{}", host.split_once('.').unwrap_or_default().1)
+}
+
+/// In nginx a wildcard stands for one label, and in a route's `hostnames` for several.
+fn for_one_label(host: &str, mut rule: Value) -> Value {
+    let Some(domain) = host.strip_prefix('*') else { return rule };
+    let value = format!(r"[\w-]+{}", regex::escape(domain));
+    let header = json!({ "name": "host", "type": "RegularExpression", "value": value });
+    // Every rule of an Ingress has at most one match.
+    let mut own = rule["matches"][0].clone();
+    let others = own["headers"].as_array().cloned().unwrap_or_default();
+    own["headers"] = [vec![header], others].concat().into();
+    rule["matches"] = json!([own]);
+    rule
 }
 
 fn write_gateway(class: &str, ingresses: &[Ingress<'_>], output: &mut Output) -> Option<Edge> {
@@ -262,12 +281,11 @@ fn write_route(
     output: &mut Output,
 ) {
     let Ingress { object, settings, .. } = ingress;
-    let wildcard = host.split_once('.').map(|(_, domain)| format!("*.{domain}"));
-    let has_certificate =
-        edge.certificates.iter().any(|(it, _)| it == host || Some(it) == wildcard.as_ref());
+    let has_certificate = edge.certificates.iter().any(|it| it.0 == host || it.0 == wildcard(host));
     let redirects = settings.forces_https || (has_certificate && settings.prefers_https);
     let draft = |name: &str, parents: &[Value], rules: &[Value]| {
         let hostnames = (!host.is_empty()).then_some([host]);
+        let rules: Vec<_> = rules.iter().map(|it| for_one_label(host, it.clone())).collect();
         let spec = json!({ "parentRefs": parents, "hostnames": hostnames, "rules": rules });
         Draft::edge("HTTPRoute", &object.namespace, name, spec)
     };

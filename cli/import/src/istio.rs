@@ -61,7 +61,8 @@ pub fn convert_istio(documents: &[SourceDocument], options: &IstioOptions) -> Co
     // Policies need every service that routes name, and decide which Gateways may be written.
     access::convert(&own, &mut mesh, &mut output);
     mesh.gateways.retain(|gateway| gateway::write(gateway, &mut output));
-    route::write(&routes, &mut mesh, &mut output);
+    let gateways: Vec<_> = of_kind("Gateway").collect();
+    route::write(&routes, &gateways, &mut mesh, &mut output);
     add_renames(&mesh, &mut output);
     output.finish(&objects)
 }

@@ -24,7 +24,7 @@ metadata:
     nginx.ingress.kubernetes.io/whitelist-source-range: 192.0.2.0/24
 spec:
   rules:
-  - host: a.b.example
+  - host: a.example
     http:
       paths:
       - {path: '/app', pathType: Prefix, backend: {service: {name: app, port: {number: 80}}}}

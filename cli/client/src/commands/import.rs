@@ -102,8 +102,9 @@ type Kinds = &'static [(&'static str, &'static [&'static str])];
 const NETWORKING: &[&str] =
     &["networking.istio.io/v1", "networking.istio.io/v1beta1", "networking.istio.io/v1alpha3"];
 const SECURITY: &[&str] = &["security.istio.io/v1", "security.istio.io/v1beta1"];
+const INGRESS: &[&str] = &["networking.k8s.io/v1"];
 const SERVICES: (&str, &[&str]) = ("Service", &["/v1"]);
-const INGRESS_KINDS: Kinds = &[SERVICES, ("Ingress", &["networking.k8s.io/v1"])];
+const INGRESS_KINDS: Kinds = &[SERVICES, ("Ingress", INGRESS), ("IngressClass", INGRESS)];
 const ISTIO_KINDS: Kinds = &[
     SERVICES,
     ("Deployment", &["apps/v1"]),
@@ -125,12 +126,13 @@ const ISTIO_KINDS: Kinds = &[
 pub(super) async fn run(command: ImportCommand) -> Result<Exit, CliError> {
     match command {
         ImportCommand::Ingress(IngressArguments { input }) => {
-            let conversion = convert_ingress(&input.read(INGRESS_KINDS).await?, &input.namespace);
+            let (documents, _) = input.read(INGRESS_KINDS).await?;
+            let conversion = convert_ingress(&documents, &input.namespace);
             finish(&conversion, None, input.output.printer())
         }
         ImportCommand::Istio(arguments) => {
             let IstioArguments { input, clusters, trust_domains, root_namespace, only } = arguments;
-            let documents = input.read(ISTIO_KINDS).await?;
+            let (documents, missing) = input.read(ISTIO_KINDS).await?;
             let options = IstioOptions {
                 namespace: input.namespace,
                 root_namespace,
@@ -139,21 +141,38 @@ pub(super) async fn run(command: ImportCommand) -> Result<Exit, CliError> {
                 has_all_services: input.from_cluster,
                 now: rialto_wire::identity::now(),
             };
-            finish(&convert_istio(&documents, &options), only, input.output.printer())
+            let mut conversion = convert_istio(&documents, &options);
+            report_missing(&missing, &mut conversion.report);
+            finish(&conversion, only, input.output.printer())
         }
     }
 }
 
+fn report_missing(missing: &[&str], report: &mut Report) {
+    let mut own = ISTIO_KINDS.iter().filter(|it| it.1.iter().any(|api| api.contains(".istio.io/")));
+    if own.all(|it| missing.contains(&it.0)) {
+        let error = "the cluster has none of Istio's CRDs; check `--kubeconfig` and `--context`";
+        report.errors.push(error.to_owned());
+    } else if !missing.is_empty() {
+        report.notes.push(format!("the cluster has no CRD for {}", missing.join(", ")));
+    }
+}
+
 impl Input {
-    async fn read(&self, kinds: Kinds) -> Result<Vec<SourceDocument>, CliError> {
+    /// Also returns the kinds that the cluster does not serve.
+    async fn read(
+        &self,
+        kinds: Kinds,
+    ) -> Result<(Vec<SourceDocument>, Vec<&'static str>), CliError> {
         if !self.from_cluster {
-            return documents::read_foreign(&self.files);
+            return Ok((documents::read_foreign(&self.files)?, Vec::new()));
         }
         let options = KubeOptions::for_context(self.kubeconfig.clone(), self.context.clone());
         let cluster = options.connect().await?;
-        let mut documents = Vec::new();
+        let (mut documents, mut missing) = (Vec::new(), Vec::new());
         for (kind, versions) in kinds {
             let Some((resource, objects)) = cluster.list_custom(kind, versions).await? else {
+                missing.push(*kind);
                 continue;
             };
             for object in objects {
@@ -164,7 +183,7 @@ impl Input {
                 documents.push(SourceDocument { file: cluster.server.clone(), root });
             }
         }
-        Ok(documents)
+        Ok((documents, missing))
     }
 }
 

@@ -7,19 +7,38 @@ use crate::limits;
 use crate::output::cors_list;
 
 const PREFIX: &str = "nginx.ingress.kubernetes.io/";
+const KEEPS_QUERY: &str = "the redirect keeps the request's query, which nginx drops";
 
 /// Annotations of other tools, which do not change how requests are served.
-const BOOKKEEPING: [&str; 6] = [
+const BOOKKEEPING: [&str; 8] = [
+    "app.kubernetes.io/",
+    "helm.sh/",
     "kubectl.kubernetes.io/",
     "meta.helm.sh/",
     "argocd.argoproj.io/",
     "kustomize.toolkit.fluxcd.io/",
     "field.cattle.io/",
-    "kubernetes.io/description",
+    "backstage.io/",
+];
+/// Names that only describe an object, under any prefix. An unknown name may be a controller's.
+const DESCRIPTIVE: [&str; 8] = [
+    "owner",
+    "team",
+    "contact",
+    "description",
+    "documentation",
+    "repository",
+    "cost-center",
+    "change-cause",
 ];
 /// Annotations of tools that must now watch the Gateway.
-const OTHER_TOOLS: [&str; 4] =
-    ["cert-manager.io/", "acme.cert-manager.io/", "external-dns.", "kubernetes.io/tls-acme"];
+const OTHER_TOOLS: [&str; 5] = [
+    "prometheus.io/",
+    "cert-manager.io/",
+    "acme.cert-manager.io/",
+    "external-dns.",
+    "kubernetes.io/tls-acme",
+];
 /// The beginnings of annotations that have no equivalent, and do not decide who may call.
 const TUNING: [&str; 22] = [
     "limit-",
@@ -97,13 +116,21 @@ impl<'a> Settings<'a> {
         if get("backend-protocol").text().is_some_and(|it| !it.eq_ignore_ascii_case("HTTP")) {
             get("backend-protocol").refuse("use a BackendTLSPolicy for TLS, a GRPCRoute for gRPC");
         }
+        if get("ssl-passthrough").flag() == Some(true) {
+            get("ssl-passthrough").refuse("use a TLS listener and a TLSRoute");
+        }
+        if get("service-upstream").flag() == Some(true) {
+            get("service-upstream").approximate("an edge chooses among the endpoints itself");
+        }
+        get("app-root").approximate(KEEPS_QUERY);
         for name in ["proxy-connect-timeout", "proxy-read-timeout", "proxy-send-timeout"] {
             get(name).leave_out("a route has no such timeout; `timeouts` limits a whole request");
         }
         for (key, field) in annotations.entries().into_iter().filter(|(_, it)| !it.is_clean()) {
             let name = key.strip_prefix(PREFIX).unwrap_or_default();
             let is_in = |list: &[&str], text: &str| list.iter().any(|it| text.starts_with(it));
-            if is_in(&BOOKKEEPING, key) {
+            let last = key.rsplit_once('/').map_or(key, |it| it.1);
+            if is_in(&BOOKKEEPING, key) || DESCRIPTIVE.contains(&last) {
                 field.accept();
             } else if is_in(&OTHER_TOOLS, key) {
                 field.leave_out("is not copied; set that tool up for the Gateway");
@@ -174,6 +201,7 @@ fn redirect<'a>(get: &impl Fn(&str) -> Field<'a>) -> Option<Value> {
     else {
         return get(name).refused("expected a URL without variables and without a query");
     };
+    get(name).approximate(KEEPS_QUERY);
     let (authority, path) = rest.split_once('/').unwrap_or((rest, ""));
     let (host, port) = match authority.split_once(':') {
         Some((host, port)) => (host, port.parse::<u16>().map_or(json!(port), |it| json!(it))),

@@ -39,9 +39,6 @@ pub(super) fn read<'a>(object: &Object<'a>, inventory: &Inventory) -> Vec<Ingres
     let (mut paths, mut hosts) = (Vec::new(), Vec::new());
     for rule in object.spec().get("rules").items() {
         let host = rule.get("host").text().unwrap_or_default().to_lowercase();
-        if host.starts_with('*') {
-            rule.get("host").approximate("the wildcard matches several labels too");
-        }
         let fields = rule.get("http").get("paths").items();
         let is_valid = rule.is_clean_except(&["http"]);
         for field in fields {

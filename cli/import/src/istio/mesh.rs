@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::IstioOptions;
 use crate::input::{Field, Labels, Object};
@@ -26,6 +26,14 @@ pub(super) struct IstioGateway<'a> {
     pub(super) name: String,
     pub(super) selector: Labels,
     pub(super) listeners: Vec<Listener>,
+}
+
+impl IstioGateway<'_> {
+    /// A route's reference to one of the listeners.
+    pub(super) fn reference(&self, listener: &Listener) -> Value {
+        let namespace = &self.object.namespace;
+        json!({ "namespace": namespace, "name": self.name, "sectionName": listener.name })
+    }
 }
 
 pub(super) struct Listener {

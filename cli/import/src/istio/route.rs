@@ -5,25 +5,39 @@ mod filters;
 mod hosts;
 mod http;
 mod parent;
+mod shared;
+mod source;
 mod stream;
 
-use serde_json::json;
+use std::collections::BTreeSet;
 
 use super::access::gateway_pods;
-use super::mesh::{IstioGateway, Listener, Mesh, NOT_A_SERVICE, NOT_EXPORTED, is_exported};
+use super::mesh::{Listener, Mesh, NOT_A_SERVICE, NOT_EXPORTED, is_exported};
 use crate::input::{Field, Object};
 use crate::inventory::ServiceKey;
 use crate::matches::covers_host;
 use crate::output::{Output, import_ref};
 use hosts::Attachment;
-use parent::Parent;
+use parent::{Parent, UNUSED};
+use source::{MESH, Source};
 
 pub(super) struct VirtualService<'a> {
     object: &'a Object<'a>,
     /// The services whose callers in the mesh it routes.
     services: Vec<(Field<'a>, ServiceKey)>,
     hosts: Vec<String>,
+    /// Each Gateway's `NAMESPACE/NAME`.
     gateways: Vec<(Field<'a>, String)>,
+}
+
+impl VirtualService<'_> {
+    /// The hosts that it has on a server with the host `own`.
+    fn hosts_within<'s>(&'s self, own: &'s str) -> impl Iterator<Item = &'s str> {
+        self.hosts.iter().filter_map(move |host| {
+            let narrower = if covers_host(own, host) { host.as_str() } else { own };
+            covers_host(host, narrower).then_some(narrower)
+        })
+    }
 }
 
 /// Reads the hosts and gateways, and makes every service that the object names known.
@@ -31,8 +45,8 @@ pub(super) fn read<'a>(object: &'a Object<'a>, mesh: &mut Mesh<'_>) -> VirtualSe
     let spec = object.spec();
     let named = spec.get("gateways").items();
     let is_default = named.is_empty() && !spec.get("gateways").is_refused();
-    let (in_mesh, gateways): (Vec<_>, Vec<_>) =
-        named.into_iter().filter_map(|it| Some((it, it.text()?))).partition(|it| it.1 == "mesh");
+    let named = named.into_iter().filter_map(|it| Some((it, source::resolve(&it.text()?, object))));
+    let (in_mesh, gateways): (Vec<_>, Vec<_>) = named.partition(|it| it.1 == MESH);
     let (mut services, mut hosts) = (Vec::new(), Vec::new());
     for field in spec.get("hosts").items() {
         let Some(host) = field.text() else { continue };
@@ -54,16 +68,26 @@ pub(super) fn read<'a>(object: &'a Object<'a>, mesh: &mut Mesh<'_>) -> VirtualSe
     VirtualService { object, services, hosts, gateways }
 }
 
-/// `routes` has the older first.
-pub(super) fn write(routes: &[VirtualService<'_>], mesh: &mut Mesh<'_>, output: &mut Output) {
+/// `routes` has the older first. `gateways` includes those that are not written.
+pub(super) fn write<'a>(
+    routes: &[VirtualService<'a>],
+    gateways: &[&'a Object<'a>],
+    mesh: &mut Mesh<'_>,
+    output: &mut Output,
+) {
     let mut attachments = Vec::new();
     for route in routes {
         let object = route.object;
         let mut parents = service_parents(route, mesh, output);
+        let mut sources = Vec::new();
         for parent in &parents {
-            http::write(parent, &[object], false, mesh, output);
+            let known = parent.service.as_ref().and_then(|it| mesh.inventory.services.get(it));
+            let ports: Vec<_> = known.iter().flat_map(|it| &it.ports).map(|it| it.1).collect();
+            let source = Source::new(object, MESH, &ports);
+            http::write(parent, &[&source], false, mesh, output);
+            sources.push(source);
         }
-        let own = attach(route, mesh);
+        let mut own = attach(route, mesh);
         let mut refs = Vec::new();
         for attachment in &own {
             if !refs.contains(&attachment.listener) {
@@ -74,17 +98,25 @@ pub(super) fn write(routes: &[VirtualService<'_>], mesh: &mut Mesh<'_>, output: 
             parents.push(Parent { object, service: None, hostnames: Vec::new(), refs });
         }
         for key in ["http", "tcp", "tls"].into_iter().filter(|_| parents.is_empty()) {
-            let reason = "is not written, because it applies to no service and no listener";
             if key != "http" || own.is_empty() {
-                object.spec().get(key).refuse(reason);
+                object.spec().get(key).refuse(UNUSED);
             }
         }
-        for parent in &parents {
-            stream::write(parent, "tcp", mesh, output);
-            stream::write(parent, "tls", mesh, output);
-        }
+        stream::write(&parents, "tcp", mesh, output);
+        stream::write(&parents, "tls", mesh, output);
+        own.retain(|it| matches!(it.listener.1, Some(("HTTP" | "HTTPS", _))));
+        own.retain(|it| !it.source.rules().is_empty());
+        sources.extend(own.iter().map(|it| it.source.clone()));
+        let used: BTreeSet<_> = sources.iter().flat_map(Source::rules).map(|it| it.0).collect();
+        let rules = object.spec().get("http").items().into_iter().enumerate();
+        rules.filter(|it| !used.contains(&it.0)).for_each(|it| it.1.refuse(UNUSED));
         attachments.extend(own);
     }
+    let foreign = shared::separate(gateways, routes, &attachments, mesh, output);
+    attachments.extend(foreign);
+    attachments.sort_by_cached_key(|it| {
+        routes.iter().position(|route| std::ptr::eq(route.object, it.source.object))
+    });
     hosts::write(&attachments, mesh, output);
 }
 
@@ -129,10 +161,7 @@ fn attach<'a>(route: &VirtualService<'a>, mesh: &Mesh<'_>) -> Vec<Attachment<'a>
     let object = route.object;
     let mut attachments = Vec::new();
     for (field, name) in &route.gateways {
-        let (namespace, name) = name.split_once('/').unwrap_or((&object.namespace, name));
-        let is_named =
-            |it: &&IstioGateway<'_>| it.object.namespace == namespace && it.object.name == name;
-        let Some(gateway) = mesh.gateways.iter().find(is_named) else {
+        let Some(gateway) = mesh.gateways.iter().find(|it| source::key(it.object) == *name) else {
             field.refuse("this Gateway is not in the input, or is not written");
             continue;
         };
@@ -150,15 +179,14 @@ fn attach<'a>(route: &VirtualService<'a>, mesh: &Mesh<'_>) -> Vec<Attachment<'a>
                 && it.namespace.as_ref().is_none_or(|only| *only == object.namespace)
         };
         for it in gateway.listeners.iter().filter(admits) {
-            let parent =
-                json!({ "namespace": namespace, "name": gateway.name, "sectionName": it.name });
-            let own = it.hostname.as_deref().unwrap_or("*");
-            for host in &route.hosts {
-                let narrower = if covers_host(own, host) { host.as_str() } else { own };
-                if covers_host(host, narrower) {
-                    let listener = (parent.clone(), Some((it.protocol, it.port)));
-                    attachments.push(Attachment { object, listener, host: narrower.to_owned() });
-                }
+            let source = Source::new(object, name, &[it.port]);
+            for host in route.hosts_within(it.hostname.as_deref().unwrap_or("*")) {
+                let listener = (gateway.reference(it), Some((it.protocol, it.port)));
+                attachments.push(Attachment {
+                    source: source.clone(),
+                    listener,
+                    host: host.into(),
+                });
             }
         }
     }

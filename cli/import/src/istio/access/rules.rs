@@ -207,14 +207,24 @@ fn read_path(item: Field<'_>, text: &str, action: Action) -> Option<Vec<(String,
 fn read_claim(condition: Field<'_>, action: Action) -> Option<Value> {
     let key = condition.get("key").text().unwrap_or_default();
     let name = key.strip_prefix("request.auth.claims[").and_then(|it| it.strip_suffix(']'));
-    // Istio and Rialto split different claims at spaces.
-    let Some(name) = name.filter(|it| !matches!(*it, "scp" | "permission")) else {
+    let Some(name) = name else {
         return condition.refused("of all conditions, only `request.auth.claims` is converted");
     };
+    if matches!(name, "scp" | "permission") {
+        let splitter = if name == "scp" { "Rialto" } else { "Istio" };
+        return condition.refused(format!("only {splitter} splits the claim `{name}` at spaces"));
+    }
+    let name = name.replace("][", ".");
+    if name.contains('.') {
+        condition.get("key").approximate(format!(
+            "`{name}` means the claim with that name, or else a nested one; check that the \
+             issuer's tokens have only one of them"
+        ));
+    }
     let exact = |_: Field<'_>, text: &str| (!text.contains('*')).then(|| vec![text.to_owned()]);
     let values = non_empty(values(condition.get("values"), action, exact));
     let values = values.or_else(|| condition.refused("needs `values` without wildcards"))?;
-    Some(json!({ "name": name.replace("][", "."), "values": values }))
+    Some(json!({ "name": name, "values": values }))
 }
 
 impl Rule<'_> {

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::parent::{Backends, Parent};
+use super::source::Source;
 use super::{fault, filters};
 use crate::input::{Field, Object};
 use crate::istio::mesh::Mesh;
@@ -50,7 +51,7 @@ impl Rule<'_> {
 /// routes would get the requests that match none of them.
 pub(super) fn write(
     parent: &Parent<'_>,
-    sources: &[&Object<'_>],
+    sources: &[&Source<'_>],
     has_wider_host: bool,
     mesh: &mut Mesh<'_>,
     output: &mut Output,
@@ -60,6 +61,7 @@ pub(super) fn write(
     if rules.is_empty() {
         return;
     }
+    let objects = || sources.iter().filter(|it| !it.is_foreign).map(|it| it.object);
     let matches = merged_matches(&rules);
     let draft = |rules: &[Value]| {
         let hostnames = non_empty(parent.hostnames.clone());
@@ -72,13 +74,13 @@ pub(super) fn write(
         converted.push(json!({}));
         let difference = "a request that matches no rule gets status 500 instead of 404, so that \
                           it does not reach a wider host";
-        sources.iter().for_each(|it| it.spec().get("hosts").approximate(difference));
+        objects().for_each(|it| it.spec().get("hosts").approximate(difference));
     }
     let drafts: Vec<Draft> = converted.chunks(limits::ROUTE_RULES_MAX).map(&draft).collect();
     let error = drafts.iter().find_map(|draft| draft.check().err()).map(|it| it.to_string());
     if drafts.is_empty() || error.is_some() {
         let cause = error.unwrap_or_else(|| "it has too many matches, or none converts".into());
-        for object in sources {
+        for object in objects() {
             // Without any rule, the report must still show the refused matches.
             let http = object.spec().get("http");
             let field = if matches.is_empty() { object.root.get("kind") } else { http };
@@ -111,22 +113,33 @@ pub(super) fn write(
 
 fn read_rules<'a>(
     parent: &Parent<'_>,
-    sources: &[&'a Object<'a>],
+    sources: &[&Source<'a>],
     mesh: &mut Mesh<'_>,
     output: &mut Output,
 ) -> Vec<Rule<'a>> {
     let mut rules = Vec::new();
-    for object in sources {
+    for source in sources {
+        let object = source.object;
         let (http, namespace) = (object.spec().get("http"), &object.namespace);
-        if !std::ptr::eq(*object, sources[0]) {
+        if !source.is_foreign && !std::ptr::eq(object, parent.object) {
             http.approximate(format!(
                 "joins the route of {}, which shares a host and is older or earlier in the input",
-                sources[0].title()
+                parent.object.title()
             ));
         }
+        // A match that applies nowhere has no effect, and must not be reported as unknown.
+        let conditions = http.items().into_iter().flat_map(|it| it.get("match").items());
+        conditions.for_each(|it| drop(read_match(it)));
         let mut backends = Backends { parent, namespace, kind: "HTTPRoute", mesh, output };
-        for (index, field) in http.items().into_iter().enumerate() {
-            rules.push(read_rule(object, index, field, &mut backends));
+        for (index, field, conditions) in source.rules() {
+            let matches = non_empty(conditions.iter().map(|it| (*it, read_match(*it))).collect());
+            let matches = matches.unwrap_or(vec![(field.get("match"), RequestMatch::default())]);
+            let (action, rewrite) = (json!({}), filters::Rewrite::default());
+            let mut rule = Rule { object, index, field, matches, action, rewrite };
+            if !source.is_foreign {
+                read_action(&mut rule, &mut backends);
+            }
+            rules.push(rule);
         }
     }
     let mut written = Vec::new();
@@ -141,7 +154,7 @@ fn read_rules<'a>(
         };
         let fault = rule.field.get("fault");
         let is_lost = !rule.rejects()
-            && !rule.field.get("match").is_clean()
+            && !rule.matches.iter().all(|it| it.0.is_clean())
             && (fault::aborts_all(fault) || rules.iter().any(diverts));
         if fault::blocks(fault, number, &written, parent.service.is_none()) || is_lost {
             rules[number].close();
@@ -150,12 +163,8 @@ fn read_rules<'a>(
     rules
 }
 
-fn read_rule<'a>(
-    object: &'a Object<'a>,
-    index: usize,
-    field: Field<'a>,
-    backends: &mut Backends<'_, '_>,
-) -> Rule<'a> {
+fn read_action(rule: &mut Rule<'_>, backends: &mut Backends<'_, '_>) {
+    let (object, field) = (rule.object, rule.field);
     field.get("name").accept();
     let at_edge = backends.parent.service.is_none();
     let targets = backends.weighted(field.get("route"));
@@ -167,9 +176,6 @@ fn read_rule<'a>(
     let retry = filters::retry(field, object.spec().get("http"), at_edge);
     let direct = field.get("directResponse");
     direct.refuse("Rialto has no fixed responses in routes, so these requests get status 500");
-    let conditions = field.get("match").items().into_iter();
-    let matches = non_empty(conditions.map(|it| (it, read_match(it))).collect());
-    let matches = matches.unwrap_or_else(|| vec![(field.get("match"), RequestMatch::default())]);
     let is_hidden = at_edge && object.spec().get("exportTo").is_refused();
     // These cannot be what keeps a request from a backend.
     let optional = ["match", "fault", "retries", "timeout", "mirror", "mirrors", "corsPolicy"];
@@ -188,15 +194,13 @@ fn read_rule<'a>(
         let refuse = |error| field.refuse(format!("its requests get status 500, because {error}"));
         checked.map_err(refuse).is_ok()
     });
-    let mut rule = Rule { object, index, field, matches, action: json!({}), rewrite };
     match action {
         Some(action) => rule.action = action,
         None => rule.close(),
     }
-    if rule.rejects() {
-        rule.rewrite = filters::Rewrite::default();
+    if !rule.rejects() {
+        rule.rewrite = rewrite;
     }
-    rule
 }
 
 fn rule_match(rule: usize, request: RequestMatch) -> RuleMatch {
@@ -208,7 +212,7 @@ fn merged_matches(rules: &[Rule<'_>]) -> Vec<RuleMatch> {
     let by_segments = rules.iter().any(|rule| rule.rewrite.path.is_some());
     let (mut matches, mut last, mut is_last) = (Vec::new(), Vec::new(), false);
     for (number, rule) in rules.iter().enumerate() {
-        is_last &= rule.index > 0;
+        is_last = is_last && std::ptr::eq(rule.object, rules[number - 1].object);
         for (condition, request) in &rule.matches {
             let mut request = request.clone();
             if !condition.is_clean() && !rule.rejects() {

@@ -8,6 +8,8 @@ use crate::inventory::ServiceKey;
 use crate::istio::mesh::{Mesh, subset_name};
 use crate::output::{Draft, Output, import_ref, non_empty};
 
+pub(super) const UNUSED: &str = "is not written, because it applies to no service and no listener";
+
 /// A parent reference, with the protocol and port of its listener if it names one.
 pub(super) type ParentRef = (Value, Option<(&'static str, u64)>);
 
