@@ -116,12 +116,14 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
                 ],
                 "endpoints": [{"address": SERVERS[it]} for it in servers],
             }
+        home.add_service("empty", COMPACT, ["thrift"], None)
         home.add_service("web", COMPACT, ["http"], SERVERS["c"])
         home.publish()
         hosts = {
             (caller.name, service): federation.address(caller, service, COMPACT, "thrift").host
             for caller in (home, away)
             for service in home.services
+            if service != "empty"
         }
         site = Site(federation, home, away, hosts)
         wait_for("both servers", lambda: len(Client(site.address()).servers(20)) == 2)
@@ -256,6 +258,19 @@ def test_a_refusal_is_an_exception_with_its_code(site: Site) -> None:
     assert clients[1].call("echo", b"again") == b"again"
 
 
+def test_explain_takes_a_call_for_a_post(site: Site) -> None:
+    explained = site.federation.rialto("explain", "--from", "away", "--to", f"{NAMESPACE}/shop")
+    assert "reset before a response: not retried" in " ".join(explained.split())
+
+
+def test_a_fixed_response_does_not_replace_the_error_of_a_call(site: Site) -> None:
+    with (
+        site.applied("TrafficPolicy", {"fallback": {"answer": {"status": 200}}}, "empty"),
+        pytest.raises(TApplicationException, match="RIA2003"),
+    ):
+        Client(Address(site.away.resolve(["empty"])["empty"], COMPACT)).call("who")
+
+
 def test_no_client_gets_around_a_policy_on_a_method(site: Site, tmp_path: Path) -> None:
     def post(path: str, body: bytes) -> str:
         (tmp_path / "body").write_bytes(body)
@@ -318,3 +333,22 @@ def test_a_rollout_to_a_server_that_throws_is_rolled_back(site: Site) -> None:
     wait_for("the rollback", has_rolled_back)
     assert "errors<1%" in site.federation.rialto("rollout")
     wait_for("the old servers", lambda: "c" not in client.servers(40))
+
+
+@pytest.mark.slow
+def test_a_rollout_whose_subset_is_deleted_is_rolled_back(site: Site) -> None:
+    client = Client(site.address(service="next"))
+
+    def has_rolled_back() -> bool:
+        for _ in range(50):
+            with suppress(TApplicationException):
+                client.call("who")
+        lines = site.federation.rialto("rollout").splitlines()
+        return any("WentBack" in it and "next-v2" in it for it in lines)
+
+    subset = [resource("ServiceSubset", "next-v2", {"service": "next", "labels": {"v": "2"}})]
+    site.federation.apply(subset)
+    steps = ["--steps", "50,100", "--every", "5m", "--guard", "errors<1%", "--wait"]
+    site.federation.rialto("shift", f"{NAMESPACE}/next", "next-v2", *steps)
+    site.federation.delete(subset)
+    wait_for("the rollback", has_rolled_back)

@@ -1,8 +1,9 @@
 //! Serves a client's connection: reads its calls, runs them concurrently, and writes the replies.
 
 use bytes::{Buf as _, Bytes};
-use futures::StreamExt as _;
+use futures::future::{Fuse, FusedFuture as _, LocalBoxFuture};
 use futures::stream::{FuturesOrdered, FuturesUnordered};
+use futures::{FutureExt as _, StreamExt as _};
 use rialto_gateway_http::chunks::Chunks;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -22,11 +23,12 @@ pub struct FinishedCall {
 }
 
 /// Runs `proxy` for each call and its frame, until the client closes or misbehaves. Calls that
-/// outlast the connection must end when `gone` is cancelled.
+/// outlast the connection must end when `gone` is cancelled. Once `draining` has resolved, the
+/// connection is closed as soon as it has no call.
 pub async fn serve<F: Future<Output = FinishedCall>>(
     protocol: Protocol,
     socket: Socket<'_>,
-    gone: &CancellationToken,
+    (gone, draining): (&CancellationToken, LocalBoxFuture<'_, ()>),
     proxy: impl Fn(Call, Bytes) -> F,
 ) -> Result<(), RpcError> {
     let mut connection = ClientConnection {
@@ -41,7 +43,7 @@ pub async fn serve<F: Future<Output = FinishedCall>>(
         output: Chunks::default(),
         is_flushed: true,
     };
-    let result = connection.run(proxy).await;
+    let result = connection.run(proxy, draining.fuse()).await;
     // Calls that are left are cancelled below.
     let _ = timeout(limits::LINGER_TIME_MAX, connection.finish()).await;
     gone.cancel();
@@ -85,12 +87,19 @@ impl<F: Future<Output = FinishedCall>> OpenCalls<F> {
 }
 
 impl<F: Future<Output = FinishedCall>> ClientConnection<'_, F> {
-    async fn run(&mut self, proxy: impl Fn(Call, Bytes) -> F) -> Result<(), RpcError> {
+    async fn run(
+        &mut self,
+        proxy: impl Fn(Call, Bytes) -> F,
+        mut draining: Fuse<LocalBoxFuture<'_, ()>>,
+    ) -> Result<(), RpcError> {
         loop {
             while self.has_room()
                 && let Some(frame) = self.input.next_frame(self.protocol)?
             {
                 self.start(frame, &proxy)?;
+            }
+            if draining.is_terminated() && self.is_idle() {
+                return Ok(());
             }
             let may_read = self.has_room();
             let may_stall = !may_read || !self.input.bytes().is_empty();
@@ -104,6 +113,7 @@ impl<F: Future<Output = FinishedCall>> ClientConnection<'_, F> {
                     }
                     self.is_flushed = true;
                 }
+                () = &mut draining => {}
                 read = self.socket.reader.read(), if may_read => match read {
                     Ok(chunk) if !chunk.is_empty() => self.input.push(chunk)?,
                     Ok(_) | Err(_) => return Ok(()),
@@ -113,6 +123,10 @@ impl<F: Future<Output = FinishedCall>> ClientConnection<'_, F> {
                 }
             }
         }
+    }
+
+    fn is_idle(&self) -> bool {
+        self.calls.count() == 0 && self.is_flushed && self.input.bytes().is_empty()
     }
 
     /// While the memory budget is used up, a connection has one call at a time.

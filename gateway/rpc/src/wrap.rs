@@ -33,6 +33,12 @@ pub fn request_head(
     RequestHead::parse(head.into())
 }
 
+/// Whether the request stands for a call.
+pub fn is_call(head: &RequestHead) -> bool {
+    let kind = head.headers().value(b"content-type");
+    [Protocol::Dubbo, Protocol::Thrift].iter().any(|it| kind == Some(it.content_type().as_bytes()))
+}
+
 /// Collects the HTTP/1.1 response to a call.
 #[derive(Debug)]
 pub struct ResponseCollector<'a> {

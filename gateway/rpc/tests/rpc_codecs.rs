@@ -186,8 +186,35 @@ async fn a_dubbo_client_gets_heartbeats_and_replies_while_another_call_waits() {
         meeting.wait().await;
         consumer.write_all(b"ls\r\n").await.expect("sent");
     };
-    let (served, ()) = tokio::join!(client::serve(Protocol::Dubbo, socket, &gone, proxy), consume);
+    let serve =
+        client::serve(Protocol::Dubbo, socket, (&gone, Box::pin(std::future::pending())), proxy);
+    let (served, ()) = tokio::join!(serve, consume);
     assert_eq!(served, Err(RpcError::Malformed));
+}
+
+#[tokio::test]
+async fn a_draining_gateway_closes_a_connection_after_its_open_calls() {
+    let (mut stream, mut consumer) = connected().await;
+    let (budget, scratch) = (MemoryBudget::default(), ScratchBuffer::default());
+    let (gone, has_call) = (CancellationToken::new(), &CancellationToken::new());
+    let reply = dubbo_frame(2, 20, 1, b"N");
+    let proxy = |_: Call, frame: Bytes| {
+        let reply = reply.clone().into();
+        async move {
+            has_call.cancel();
+            tokio::task::yield_now().await;
+            FinishedCall { size: frame.len(), reply }
+        }
+    };
+    consumer.write_all(&dubbo_call(true, 1, "a", "b")).await.expect("sent");
+    let socket = Socket::new(&mut stream, None, &scratch, &budget);
+    let served =
+        client::serve(Protocol::Dubbo, socket, (&gone, Box::pin(has_call.cancelled())), proxy);
+    assert_eq!(served.await, Ok(()));
+    drop(stream);
+    let mut received = Vec::new();
+    consumer.read_to_end(&mut received).await.expect("the reply, and the end");
+    assert_eq!(received, reply);
 }
 
 #[tokio::test]

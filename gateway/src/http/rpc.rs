@@ -19,6 +19,7 @@ use super::transport::{ChunkSink, ChunkSource};
 use super::{HttpContext, LocalResponse};
 use crate::ingress::Downstream;
 use crate::metrics::Side;
+use crate::shared::DrainPhase;
 
 pub(crate) async fn serve(http: &Rc<HttpContext>, mut incoming: Downstream, protocol: Protocol) {
     let downstream = ClientInfo {
@@ -49,7 +50,8 @@ pub(crate) async fn serve(http: &Rc<HttpContext>, mut incoming: Downstream, prot
     };
     let socket =
         Socket::new(&mut incoming.stream, incoming.tls.as_deref(), &shared.scratch, budget);
-    if let Err(error) = client::serve(protocol, socket, gone, proxy).await {
+    let draining = Box::pin(shared.flows.reached(DrainPhase::ClosingIdle));
+    if let Err(error) = client::serve(protocol, socket, (gone, draining), proxy).await {
         shared.metrics.count_refusal(Side::Near, error.label());
         tracing::debug!(service = %incoming.service, %error, "closed a client's connection");
     }

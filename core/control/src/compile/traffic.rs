@@ -16,6 +16,7 @@ use super::{access, external, oldest_first};
 use crate::state::State;
 
 mod balancing;
+mod calls;
 
 pub(super) fn compile(
     state: &State,
@@ -198,6 +199,14 @@ pub(super) fn check_applicable(state: &State, resource: &Resource, problems: &mu
         let hint = "set `adaptive: {}` or `breaker.maxRequests`";
         report(is_unused, "spec.importance", no_limit, hint);
         report(spec.fallback.is_some() && !has_http, "spec.fallback", no_http, HTTP_HINT);
+        let is_unused = spec.faults.iter().any(|it| !it.headers.is_empty()) && !has_http;
+        report(is_unused, "spec.faults", no_http, HTTP_HINT);
+        let is_unused = spec.fallback.is_some() && state.subset(&service).is_some();
+        let no_name = "no name to dial, so only an edge's route to this subset uses the fallback";
+        report(is_unused, "spec.fallback", no_name, "target the subset's service");
+        for (field, reason, hint) in calls::unused_settings(spec, &ports) {
+            report(true, field, &reason, hint);
+        }
         let no_tcp = "no TCP port, and connection limits apply only to TCP";
         let is_unused = breaker.max_connections.is_some() && !has_tcp;
         report(is_unused, "spec.breaker.maxConnections", no_tcp, "set `maxRequests`");

@@ -5,6 +5,7 @@
 
 use std::borrow::Cow;
 
+use rialto_gateway_rpc::wrap::is_call;
 use rialto_routing::admission::{self, RateLimitCharge};
 use rialto_routing::authorize::{Call, Operation};
 use rialto_routing::failure::fallback;
@@ -69,7 +70,7 @@ impl<R: ChunkSource, W: ChunkSink> OutboundRequest<'_, '_, '_, '_, R, W> {
         let entry = fallback::configured(&tables.snapshot, service, error.code);
         let entry = entry.filter(|entry| match entry {
             FallbackEntry::Service(_) => self.io.request.can_replay(),
-            FallbackEntry::Answer(_) => !original.head.is_grpc(),
+            FallbackEntry::Answer(_) => !original.head.is_grpc() && !is_call(original.head),
         });
         let Some(entry) = entry.filter(|_| !flow.has_fallen_back()) else {
             return Err(RequestAbort::Local(error));
