@@ -30,7 +30,7 @@ EVERYBODY = [{"from": [{"everybody": True}]}]
 UPSTREAMS = [{"name": "keys", "service": "tests/keys", "port": KEYS}]
 EXAMPLE = Path(__file__).parents[2] / "deploy/examples/wasm-filter"
 FORGED = ["rialto-denied", "x_forwarded_for", "x-forwarded-client-cert", "transfer-encoding"]
-METRIC, CALLER_CONTEXT = 16, 20
+METRIC, CALLER_CONTEXT, HAS_COUNTED = 16, 20, 24
 
 
 def obedient_module() -> bytes:
@@ -38,11 +38,13 @@ def obedient_module() -> bytes:
     it = wasm.Module()
     call = wasm.pairs({":method": "GET", ":path": "/keys/ann", ":authority": "keys"})
     it.export("proxy_on_configure", 2, 1, it.call("define_metric", 0, "seen", METRIC))
+    refusal = (it.respond(409, "used before", {}), PAUSE)
     on_request = [
         it.call("increment_metric", wasm.load(METRIC), b"\x42\x01"),
         it.set(REQUEST, "x-filtered", "request"),
         it.when("do-trap", wasm.TRAP),
-        it.when("do-loop", wasm.forever()),
+        it.when("do-loop", wasm.forever(wasm.IDLE * 5000)),
+        it.when("do-work", wasm.repeat(4000, wasm.IDLE * 5000)),
         it.when("do-grow", wasm.forever(wasm.GROW)),
         it.when("do-stall", PAUSE),
         it.when("do-log", it.call("log", 2, *RETURNED)),
@@ -51,6 +53,21 @@ def obedient_module() -> bytes:
         it.when("do-split", it.set(REQUEST, "x-split", "a\r\nx-user: root")),
         it.when("do-forge", *(it.set(REQUEST, name, "forged") for name in FORGED)),
         it.when("do-respond", it.respond(418, "no coffee", {"x-pot": "tea"}), PAUSE),
+        it.when(
+            "do-once",
+            wasm.unless(it.status("get_shared_data", *RETURNED, 32, 36, 40), *refusal),
+            it.call("set_shared_data", *RETURNED, "used", 0),
+        ),
+        it.when(
+            "do-count",
+            wasm.unless(wasm.load(HAS_COUNTED), it.set(REQUEST, "x-first", "yes")),
+            wasm.store(HAS_COUNTED, wasm.constant(1)),
+        ),
+        it.when(
+            "do-exhaust",
+            it.call("send_local_response", 200, "", "", wasm.pairs({"grpc-message": "slow"}), 8),
+            PAUSE,
+        ),
         it.when(
             "do-caller",
             it.call("get_property", "connection\0uri_san_peer_certificate", RESULT, LENGTH),
@@ -250,6 +267,18 @@ def test_a_changed_grpc_message_keeps_its_trailers(site):
         assert (message, dict(done.trailing_metadata())) == (b"Message", {"x-got": "Message"})
 
 
+def test_a_filter_chooses_the_status_of_a_grpc_call(site):
+    for url in urls_of(site, "grpc", GRPC).values():
+        options = [("grpc.enable_http_proxy", 0)]
+        with (
+            grpc.insecure_channel(url.removeprefix("http://"), options) as channel,
+            pytest.raises(grpc.RpcError) as raised,
+        ):
+            channel.unary_unary("/Tests/Echo")(b"", timeout=60, metadata=[("do-exhaust", "1")])
+        assert raised.value.code() == grpc.StatusCode.RESOURCE_EXHAUSTED
+        assert raised.value.details() == "slow"
+
+
 def test_responses_without_a_length_pass_a_filter_that_reads_bodies(site):
     for url in site.urls["bodies"].values():
         assert "x-filtered: response" in curl(url, "-I", "-Hdo-body: 1").body
@@ -321,18 +350,35 @@ def test_an_endless_loop_fails_one_request(site):
     assert curl(url).status == 200
 
 
-def test_an_open_request_survives_the_trap_of_another(site, place):
-    url = site.urls["heads"][place]
+def test_a_request_has_instructions_for_a_garbage_collection(site):
+    assert curl(site.urls["heads"]["away"], "-Hdo-work: 1").status == 200
+
+
+def held_during_a_trap(site, url, *options):
     site.is_holding.clear()
     site.release.clear()
     with ThreadPoolExecutor() as pool:
-        held = pool.submit(curl, f"{url}/held", "-i", "-Hdo-echo: mine", "-Hdo-call: keys")
+        held = pool.submit(curl, f"{url}/held", "-i", *options)
         assert site.is_holding.wait(60)
-        asked, failed = len(site.asked), curl(url, "-Hdo-trap: 1")
+        failed = curl(url, "-Hdo-trap: 1")
         site.release.set()
-    assert (failed.status, held.result().status, len(site.asked)) == (500, 200, asked)
-    assert "x-echo: mine\n" in held.result().body
+    assert failed.status == 500
+    return held.result()
+
+
+def test_an_open_request_survives_the_trap_of_another(site, place):
+    url, asked, once = site.urls["heads"][place], len(site.asked), f"-Hdo-once: {place}"
+    held = held_during_a_trap(site, url, "-Hdo-echo: mine", "-Hdo-call: keys", once)
+    assert (held.status, len(site.asked)) == (200, asked + 1)
+    assert "x-echo: mine\n" in held.body
+    assert curl(url, once).status == 409
     site.wait_for_finding("the filter tests/heads failed a request: it trapped")
+
+
+def test_a_request_fails_if_a_new_instance_would_have_changed_it_differently(site):
+    assert curl(url := site.urls["heads"]["home"], "-Hdo-count: 1").status == 200
+    held = held_during_a_trap(site, url, "-Hdo-count: 1")
+    assert (held.status, "treated an open request differently" in held.body) == (500, True)
 
 
 def test_a_filter_cannot_get_around_a_policy(site, place):
@@ -388,9 +434,11 @@ def test_logs_metrics_and_explanations_name_the_filter(site):
 
 
 def test_a_missing_module_fails_every_request(site):
-    site.federation.apply([policy("spare", site.heads | {"sha256": "0" * 64})])
+    missing = site.heads | {"sha256": "0" * 64}
+    site.federation.apply([policy("spare", missing, missing | {"name": "other"})])
     assert [curl(url).status for url in site.urls["spare"].values()] == [500, 500]
     site.wait_for_finding("all requests through tests/heads fail")
+    site.wait_for_finding("1 more of the namespace's filters")
 
 
 def rejecting_module() -> bytes:

@@ -50,6 +50,20 @@ def forever(*code: bytes) -> bytes:
     return b"\x03\x40" + b"".join(code) + b"\x0c\x00\x0b"
 
 
+def unless(number: bytes, *code: bytes) -> bytes:
+    """Runs `code` if `number` yields 0."""
+    return number + b"\x45\x04\x40" + b"".join(code) + b"\x0b"
+
+
+def repeat(times: int, code: bytes) -> bytes:
+    """Counts in the memory at `RESULT`."""
+    count = store(RESULT, load(RESULT) + constant(1) + b"\x6a")
+    again = load(RESULT) + constant(times) + b"\x49\x0d\x00"
+    return store(RESULT, constant(0)) + b"\x03\x40" + code + count + again + b"\x0b"
+
+
+# Counts as an instruction and takes no time, so that a debug build reaches the limit quickly.
+IDLE = constant(0) + b"\x1a"
 GROW = constant(16) + b"\x40\x00\x1a"
 # The address and length of what the last host function has returned.
 RETURNED = (load(RESULT), load(LENGTH))
@@ -92,7 +106,7 @@ class Module:
     def when(self, header: str, *code: bytes) -> bytes:
         """Runs `code` if the request has the header, whose value is then `RETURNED`."""
         found = self.status("get_header_map_value", REQUEST, header, RESULT, LENGTH)
-        return found + b"\x45\x04\x40" + b"".join(code) + b"\x0b"
+        return unless(found, *code)
 
     def set(self, headers: int, name: str, *value: Argument) -> bytes:
         return self.call("replace_header_map_value", headers, name, *value)

@@ -13,6 +13,7 @@ use rialto_types::resource::route::{HeaderField, HeaderModifier};
 use crate::body::{BodyDecoder, BodyOutput};
 use crate::chunks::Chunks;
 use crate::error::CodecError;
+use crate::grpc::status_from_http;
 use crate::head::{Framing, HeaderKind, HeaderLimits, RequestHead, ResponseHead, classify};
 use crate::head_reader::HeadReader;
 use crate::hop::write_header;
@@ -49,6 +50,21 @@ pub struct Denial {
     pub status: u16,
     pub headers: Vec<HeaderField>,
     pub body: Vec<u8>,
+}
+
+impl Denial {
+    /// The status and message for a gRPC client. The status is never OK.
+    pub fn for_grpc(&self, message_chars_max: usize) -> (u16, String) {
+        let header = |name: &str| {
+            self.headers.iter().find(|it| it.name.eq_ignore_ascii_case(name)).map(|it| &it.value)
+        };
+        let named = header("grpc-status").and_then(|it| it.parse().ok());
+        let derived = status_from_http(if self.status == 200 { 403 } else { self.status });
+        let message = header("grpc-message").filter(|_| self.body.is_empty());
+        let message = message.map_or_else(|| String::from_utf8_lossy(&self.body), Into::into);
+        let status = named.filter(|it| (1..=16).contains(it)).unwrap_or(derived);
+        (status, message.chars().take(message_chars_max).collect())
+    }
 }
 
 /// Why a response is no decision.

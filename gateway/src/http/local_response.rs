@@ -128,18 +128,11 @@ impl LocalResponse {
 
     /// Encodes a trailers-only gRPC response.
     fn encode_for_grpc(&self, closing: &str, call: &RequestHead) -> Bytes {
-        let text = grpc::encode_message(&match &self.denial {
-            Some(denial) => String::from_utf8_lossy(&denial.body)
-                .chars()
-                .take(limits::DENIAL_MESSAGE_CHARS_MAX)
-                .collect(),
-            None => format!("{} {}", self.code, self.text),
-        });
-        let status = grpc::status_from_http(if self.status == 200 && self.denial.is_some() {
-            403
-        } else {
-            self.status
-        });
+        let (status, text) = match &self.denial {
+            Some(denial) => denial.for_grpc(limits::DENIAL_MESSAGE_CHARS_MAX),
+            None => (grpc::status_from_http(self.status), format!("{} {}", self.code, self.text)),
+        };
+        let text = grpc::encode_message(&text);
         // gRPC-Web clients reject a response whose content type differs from their request's.
         let mut headers = call.headers().end_to_end();
         let kind = headers.find(|(name, _)| name.eq_ignore_ascii_case("content-type"));

@@ -150,18 +150,23 @@ impl FilterStore {
 
     /// The filters that cannot be loaded: one for each namespace, so that no team takes all places.
     pub fn findings(&self) -> Vec<Finding> {
-        let finding = |FilterEntry { source, .. }: &FilterEntry| {
-            let LoadState::Failed(problem) = &*source.state.borrow() else { return None };
-            let FilterSource { owner, spec, .. } = &**source;
-            let text = format!("all requests through {owner}/{} fail: {problem}", spec.name);
+        let problem = |FilterEntry { source, .. }: &FilterEntry| match &*source.state.borrow() {
+            LoadState::Failed(problem) => Some((source.spec.name.clone(), problem.clone())),
+            LoadState::Pending | LoadState::Ready(_) => None,
+        };
+        let finding = |(owner, owned): (&Namespace, &Vec<FilterEntry>)| {
+            let mut problems = owned.iter().filter_map(problem);
+            let (name, problem) = problems.next()?;
+            let mut text = format!("all requests through {owner}/{name} fail: {problem}");
+            if let more @ 1.. = problems.count() {
+                text = format!("{text}; {more} more of the namespace's filters cannot be loaded");
+            }
             let fix = "check the filter's `url`, `sha256` and `configuration`, and `wasmModules` \
                        in the gateway's configuration";
             let finding = Finding::new("WebAssembly filters", FindingLevel::Failed, text);
             Some(finding.with_fix(fix).with_owner(FindingOwner::Namespace(owner.clone())))
         };
-        let entries = self.entries.read();
-        let found = entries.values().filter_map(|owned| owned.iter().find_map(finding));
-        found.take(limits::FILTER_FINDINGS_MAX).collect()
+        self.entries.read().iter().filter_map(finding).take(limits::FILTER_FINDINGS_MAX).collect()
     }
 }
 

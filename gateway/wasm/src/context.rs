@@ -10,6 +10,7 @@ use rialto_gateway_http::head::RequestHead;
 use rialto_types::id::SpiffeId;
 use wasmi::{Memory, TypedFunc};
 
+use crate::limits;
 use crate::message::Message;
 use crate::plugin::Plugin;
 use crate::worker_quota::InstanceLimiter;
@@ -63,8 +64,32 @@ pub(crate) struct StreamState {
     pub(crate) is_closed: bool,
     /// Set while a new instance repeats earlier callbacks, whose effects have happened already.
     pub(crate) is_replay: bool,
+    pub(crate) inputs: Inputs,
     /// Set for the callbacks after the request's end, which nothing waits for.
     pub(crate) is_done: bool,
+}
+
+/// What a request's callbacks have learned of the world, so that a replay learns the same.
+#[derive(Debug, Default)]
+pub(crate) struct Inputs {
+    pub(crate) times: Recording<[u8; 8]>,
+    pub(crate) shared_values: Recording<Option<(Bytes, u32)>>,
+    pub(crate) write_statuses: Recording<i32>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Recording<T> {
+    values: Vec<T>,
+    replayed: usize,
+}
+
+impl Inputs {
+    pub(crate) fn rewound(mut self) -> Self {
+        self.times.replayed = 0;
+        self.shared_values.replayed = 0;
+        self.write_statuses.replayed = 0;
+        self
+    }
 }
 
 #[derive(Debug)]
@@ -90,5 +115,23 @@ pub(crate) enum Event {
 impl VmState {
     pub(crate) fn is_replay(&self) -> bool {
         self.stream.as_ref().is_some_and(|it| it.is_replay)
+    }
+
+    /// Records `current` and returns it. In a replay, returns the recorded value instead.
+    pub(crate) fn recorded<T: Clone>(
+        &mut self,
+        select: fn(&mut Inputs) -> &mut Recording<T>,
+        current: T,
+    ) -> T {
+        let Some(stream) = &mut self.stream else { return current };
+        let Recording { values, replayed } = select(&mut stream.inputs);
+        if stream.is_replay {
+            *replayed += 1;
+            return values.get(*replayed - 1).cloned().unwrap_or(current);
+        }
+        if values.len() < limits::RECORDED_INPUTS_MAX {
+            values.push(current.clone());
+        }
+        current
     }
 }

@@ -24,8 +24,6 @@ pub enum FilterError {
     Fuel,
     #[error("it exceeded its limit of memory, or that of all filters of its namespace")]
     Memory,
-    #[error("it is paused for up to a second, because it fails too often")]
-    Suspended,
     #[error("the filters of its namespace need more than half of a worker's time")]
     Busy,
     #[error("it paused the request, and has no call open whose response could resume it")]
@@ -53,7 +51,6 @@ impl FilterError {
             Self::Trap(_) | Self::Diverged => "filter_trapped",
             Self::Fuel => "filter_fuel",
             Self::Memory => "filter_memory",
-            Self::Suspended => "filter_suspended",
             Self::Busy => "filter_busy",
             Self::Stalled | Self::Closed => "filter_stopped",
             Self::Message(_) | Self::Framing => "filter_bad_message",

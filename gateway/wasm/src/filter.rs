@@ -4,7 +4,6 @@ use std::collections::HashMap;
 use std::fmt;
 use std::sync::Arc;
 use std::thread::{self, ThreadId};
-use std::time::Instant;
 
 use parking_lot::{Mutex, RwLock};
 use rialto_types::id::Namespace;
@@ -12,7 +11,6 @@ use rialto_types::resource::policy::WasmFilter;
 
 use crate::error::FilterError;
 use crate::instance::Instance;
-use crate::limits;
 use crate::module::Module;
 use crate::plugin::Plugin;
 use crate::quota::Quota;
@@ -33,9 +31,6 @@ pub(crate) struct Slot {
     pub(crate) quota: Arc<WorkerQuota>,
     /// Counts the instances that have failed.
     pub(crate) generation: u64,
-    /// The fuel that failures have cost since `window_start`.
-    wasted_fuel: u64,
-    window_start: Instant,
 }
 
 impl Filter {
@@ -55,8 +50,7 @@ impl Filter {
         let thread = thread::current().id();
         let known = self.slots.read().get(&thread).cloned();
         known.unwrap_or_else(|| {
-            let (quota, window_start) = (self.quota.of_this_worker(), Instant::now());
-            let slot = Slot { instance: None, quota, generation: 0, wasted_fuel: 0, window_start };
+            let slot = Slot { instance: None, quota: self.quota.of_this_worker(), generation: 0 };
             Arc::clone(self.slots.write().entry(thread).or_insert(Arc::new(Mutex::new(slot))))
         })
     }
@@ -65,24 +59,14 @@ impl Filter {
 impl Slot {
     pub(crate) fn instance_or_start(&mut self, of: &Filter) -> Result<&mut Instance, FilterError> {
         if self.instance.is_none() {
-            if self.wasted_fuel >= limits::FAILURE_FUEL_MAX
-                && self.window_start.elapsed() < limits::FAILURE_WINDOW
-            {
-                return Err(FilterError::Suspended);
-            }
-            let started = Instance::start(&of.module, &of.plugin, Arc::clone(&self.quota));
-            self.instance = Some(started.inspect_err(|_| self.discard(limits::START_FUEL))?);
+            self.instance = Some(Instance::start(&of.module, &of.plugin, Arc::clone(&self.quota))?);
         }
         Ok(self.instance.as_mut().expect("just started"))
     }
 
     /// A module's memory may be in any state after a trap, so the instance is never used again.
-    pub(crate) fn discard(&mut self, used_fuel: u64) {
-        if self.window_start.elapsed() >= limits::FAILURE_WINDOW {
-            (self.window_start, self.wasted_fuel) = (Instant::now(), 0);
-        }
-        let start_fuel = self.instance.take().map_or(0, |it| it.start_fuel);
-        self.wasted_fuel += (used_fuel + start_fuel).max(limits::FAILURE_FUEL_MIN);
+    pub(crate) fn discard(&mut self) {
+        self.instance = None;
         self.generation += 1;
     }
 }

@@ -21,8 +21,6 @@ pub(crate) struct Instance {
     store: Store<VmState>,
     callbacks: Callbacks,
     last_context: u32,
-    /// The fuel that starting took.
-    pub(crate) start_fuel: u64,
 }
 
 struct Callbacks {
@@ -94,7 +92,7 @@ impl Instance {
         let configure: Callback<(u32, u32), u32> = exports.get("proxy_on_configure")?;
         (store.data_mut().memory, store.data_mut().allocator) = (Some(memory), Some(allocator));
 
-        let mut this = Self { store, callbacks, last_context: ROOT_CONTEXT, start_fuel: 0 };
+        let mut this = Self { store, callbacks, last_context: ROOT_CONTEXT };
         this.call(initialize, ())?;
         this.call(main, (0, 0))?;
         this.call(this.callbacks.create, (ROOT_CONTEXT, 0))?;
@@ -104,7 +102,6 @@ impl Instance {
         {
             return Err(FilterError::Configuration);
         }
-        this.start_fuel = limits::START_FUEL - this.store.get_fuel()?;
         Ok(this)
     }
 
@@ -141,7 +138,7 @@ impl Instance {
             return Ok(());
         };
         *last = Instant::now();
-        self.store.set_fuel(limits::CLEANUP_FUEL)?;
+        self.store.set_fuel(limits::FUEL)?;
         self.call(self.callbacks.tick, ROOT_CONTEXT).map(drop)
     }
 
@@ -222,6 +219,6 @@ fn new_store(
     };
     let mut store = Store::new(module.code.engine(), state);
     store.limiter(|state| &mut state.limiter);
-    store.set_fuel(limits::START_FUEL)?;
+    store.set_fuel(limits::FUEL)?;
     Ok(store)
 }

@@ -15,32 +15,23 @@ pub(crate) const TABLE_ELEMENTS_MAX: usize = 100_000;
 /// Compilers emit one table, or a second for references.
 pub(crate) const TABLES_MAX: usize = 4;
 
-/// For all callbacks of one request. The worker's other flows and tunnels wait while they run.
-pub(crate) const REQUEST_FUEL: u64 = 5_000_000;
+/// For all callbacks of one request, for those at its end, for a tick, and for starting. Any of
+/// them may include a whole run of Go's garbage collector. The worker's other flows wait meanwhile.
+pub(crate) const FUEL: u64 = 100_000_000;
 /// Added for each byte of a body that the filter gets; enough to parse and write JSON.
 pub(crate) const BODY_BYTE_FUEL: u64 = 100;
-/// For starting a runtime and parsing the configuration.
-pub(crate) const START_FUEL: u64 = 100_000_000;
-/// For the callbacks at a request's end, and for a tick.
-pub(crate) const CLEANUP_FUEL: u64 = 1_000_000;
 /// The price of a host function, so that a loop of them ends as soon as any other loop.
 pub(crate) const HOST_CALL_FUEL: u64 = 100;
-/// The least that a failure counts as, because the new instance needs memory and time.
-pub(crate) const FAILURE_FUEL_MIN: u64 = 500_000;
-/// A filter whose failures and restarts have used this much is paused for the rest of
-/// [`FAILURE_WINDOW`], so that it cannot take a whole worker.
-pub(crate) const FAILURE_FUEL_MAX: u64 = 50_000_000;
-pub(crate) const FAILURE_WINDOW: Duration = Duration::from_secs(1);
 
 /// How long a namespace's filters may run in a worker before they must rest.
 pub(crate) const BURST_TIME: Duration = Duration::from_millis(10);
 /// The rest after one callback. One that took longer was probably not running all the time.
-pub(crate) const REST_TIME_MAX: Duration = Duration::from_millis(250);
+pub(crate) const REST_TIME_MAX: Duration = Duration::from_millis(500);
 /// How long a new request waits while the filters rest.
 pub(crate) const TURN_WAIT_MAX: Duration = Duration::from_secs(2);
 /// The callbacks at a request's end cannot wait. Once the filters owe this much rest, the instance
 /// is replaced instead.
-pub(crate) const CLEANUP_REST_DUE_MAX: Duration = Duration::from_millis(500);
+pub(crate) const CLEANUP_REST_DUE_MAX: Duration = Duration::from_secs(1);
 
 /// The headers of one message while a filter edits them. The gateway's own limits apply afterwards.
 pub(crate) const HEADER_BYTES_MAX: usize = 256 * 1024;
@@ -51,6 +42,9 @@ pub const BODY_BYTES_MAX: usize = 1024 * 1024;
 pub(crate) const CALLS_MAX: usize = 8;
 /// The bodies of those calls together, which are kept until the request ends.
 pub(crate) const CALL_BODIES_BYTES_MAX: usize = 256 * 1024;
+/// The inputs of each kind that a request records for a replay, and the size of each.
+pub(crate) const RECORDED_INPUTS_MAX: usize = 32;
+pub(crate) const RECORDED_VALUE_BYTES_MAX: usize = 4 * 1024;
 /// The properties that a filter sets for one request.
 pub(crate) const PROPERTY_BYTES_MAX: usize = 16 * 1024;
 

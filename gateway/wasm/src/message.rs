@@ -9,7 +9,7 @@ use crate::limits;
 /// A lower-case name and a value. Pseudo-headers, such as `:path`, are among them.
 pub(crate) type Header = (Bytes, Bytes);
 
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Message {
     /// Copied on the first write.
     pub(crate) headers: Arc<Vec<Header>>,

@@ -39,8 +39,8 @@ impl Stream {
             generation: None,
             state: Some(Box::new(StreamState { caller, ..StreamState::default() })),
             history: Vec::new(),
-            fuel_granted: limits::REQUEST_FUEL,
-            fuel_left: limits::REQUEST_FUEL,
+            fuel_granted: limits::FUEL,
+            fuel_left: limits::FUEL,
         }
     }
 
@@ -82,7 +82,7 @@ impl Stream {
         self.history.push(event);
         // A request that diverges has done nothing to the instance.
         if result.as_ref().is_err_and(|error| *error != FilterError::Diverged) {
-            slot.discard(self.fuel_granted - self.fuel_left);
+            slot.discard();
         }
         result
     }
@@ -92,8 +92,8 @@ impl Stream {
         instance.tick()?;
         let is_replay = !self.history.is_empty();
         let state = self.state();
-        let (caller, calls) = (std::mem::take(&mut state.caller), state.calls.len());
-        *state = StreamState { caller, is_replay, ..StreamState::default() };
+        let StreamState { caller, inputs, messages, calls, paused, .. } = std::mem::take(state);
+        (state.caller, state.inputs, state.is_replay) = (caller, inputs.rewound(), is_replay);
         self.fuel_left = self.fuel_granted;
         let result = instance.enter((&mut self.state, &mut self.fuel_left), |instance| {
             instance.create_context()?;
@@ -102,7 +102,11 @@ impl Stream {
         let state = self.state();
         state.is_replay = false;
         result?;
-        if is_replay && state.calls.len() != calls { Err(FilterError::Diverged) } else { Ok(()) }
+        // The module's own variables and random numbers are new, and may lead to another result.
+        let is_same = (&state.messages, state.calls.len(), state.paused)
+            == (&messages, calls.len(), paused)
+            && state.local_response.is_none();
+        if is_replay && !is_same { Err(FilterError::Diverged) } else { Ok(()) }
     }
 }
 
@@ -112,13 +116,13 @@ impl Drop for Stream {
         let has_context = self.generation == Some(slot.generation) && self.state.is_some();
         let Some(instance) = slot.instance.as_mut().filter(|_| has_context) else { return };
         if self.quota.rest_due() > limits::CLEANUP_REST_DUE_MAX {
-            return slot.discard(0);
+            return slot.discard();
         }
-        let mut fuel = limits::CLEANUP_FUEL;
+        let mut fuel = limits::FUEL;
         let end = || instance.enter((&mut self.state, &mut fuel), Instance::delete_context);
         if let Err(error) = self.quota.charge(end) {
             self.filter.plugin.log(4, format!("after a request, {error}").as_bytes());
-            slot.discard(limits::CLEANUP_FUEL - fuel);
+            slot.discard();
         }
     }
 }

@@ -162,7 +162,13 @@ pub(super) fn respond(guest: &mut Guest<'_>, arguments: &Arguments) -> HostResul
     let (body, encoded) = (guest.read(arguments, 3)?, guest.read(arguments, 5)?);
     let fits = body.len() <= limits::BODY_BYTES_MAX && encoded.len() <= limits::HEADER_BYTES_MAX;
     let headers = decode_headers(&encoded).filter(|_| fits);
-    let headers = headers.ok_or_else(|| Error::new("its local response is broken or too large"))?;
+    let mut headers =
+        headers.ok_or_else(|| Error::new("its local response is broken or too large"))?;
+    // -1 stands for none.
+    if let status @ 1..=16 = arguments.u32(7) {
+        headers.retain(|(name, _)| name != "grpc-status");
+        headers.push((Bytes::from_static(b"grpc-status"), status.to_string().into()));
+    }
     let response = convert::local_response(arguments.u32(0), &headers, &body)
         .map_err(|error| Error::new(format!("its local response is not valid: {error}")))?;
     let Some(stream) = guest.stream() else { return Ok(Status::BAD_ARGUMENT) };

@@ -31,7 +31,8 @@ pub(super) fn now() -> [u8; 8] {
 }
 
 pub(super) fn time(guest: &mut Guest<'_>, arguments: &Arguments) -> HostResult {
-    guest.write(arguments.u32(0), &now())
+    let time = guest.state().recorded(|it| &mut it.times, now());
+    guest.write(arguments.u32(0), &time)
 }
 
 pub(super) fn set_tick_period(guest: &mut Guest<'_>, arguments: &Arguments) -> HostResult {
@@ -103,23 +104,25 @@ pub(super) fn set_property(guest: &mut Guest<'_>, arguments: &Arguments) -> Host
 
 pub(super) fn get_shared(guest: &mut Guest<'_>, arguments: &Arguments) -> HostResult {
     let key = guest.read(arguments, 0)?;
-    let Some((value, version)) = guest.state().plugin.shared_value(&key) else {
-        return Ok(Status::NOT_FOUND);
-    };
+    let mut found = guest.state().plugin.shared_value(&key);
+    if found.as_ref().is_none_or(|(value, _)| value.len() <= limits::RECORDED_VALUE_BYTES_MAX) {
+        found = guest.state().recorded(|it| &mut it.shared_values, found);
+    }
+    let Some((value, version)) = found else { return Ok(Status::NOT_FOUND) };
     guest.write(arguments.u32(4), &version.to_le_bytes())?;
     guest.give(arguments, 2, &value)
 }
 
 pub(super) fn set_shared(guest: &mut Guest<'_>, arguments: &Arguments) -> HostResult {
     let (key, value) = (guest.read(arguments, 0)?, guest.read(arguments, 2)?);
-    if guest.state().is_replay() {
-        return Ok(Status::OK);
-    }
-    Ok(match guest.state().plugin.share(key, value, arguments.u32(4)) {
-        Ok(()) => Status::OK,
-        Err(WriteRefusal::Changed) => Status::CAS_MISMATCH,
-        Err(WriteRefusal::Full) => Status::INTERNAL_FAILURE,
-    })
+    let state = guest.state();
+    let status =
+        match (!state.is_replay()).then(|| state.plugin.share(key, value, arguments.u32(4))) {
+            None | Some(Ok(())) => Status::OK,
+            Some(Err(WriteRefusal::Changed)) => Status::CAS_MISMATCH,
+            Some(Err(WriteRefusal::Full)) => Status::INTERNAL_FAILURE,
+        };
+    Ok(Status(state.recorded(|it| &mut it.write_statuses, status.0)))
 }
 
 pub(super) fn define_metric(guest: &mut Guest<'_>, arguments: &Arguments) -> HostResult {
