@@ -41,6 +41,7 @@ DOCUMENTS = {
     ),
     "hostile": json.dumps(document(HOSTILE)),
     "many": json.dumps(document({f"/item/{it}": {"get": {}} for it in range(600)})),
+    "elsewhere": json.dumps(document({"$ref": "paths.json"})),
     "huge": json.dumps(document(BOOKS, padding="x" * (5 << 20))),
     "malformed": f'{{"openapi": "3.0.0",\n"paths": {SECRET}',
     "private": json.dumps({"password": SECRET}),
@@ -55,10 +56,13 @@ def start_grpc(address, version):
     cart.method.add(name="Add", **types)
     cart.method.add(name="Watch", server_streaming=True, **types).options.deprecated = True
     file.service.add(name="NotServed").method.add(name="Hidden", **types)
+    # The server sends the whole file for each of these, 6 MB together.
+    file.options.java_package = "a" * 200_000
+    empty = [f"shop.{file.service.add(name=f'Empty{it}').name}" for it in range(30)]
     pool = descriptor_pool.DescriptorPool()
     pool.Add(file)
     server = grpc.server(ThreadPoolExecutor(2))
-    names = ["shop.Cart", reflection.SERVICE_NAME]
+    names = ["shop.Cart", *empty, reflection.SERVICE_NAME]
     if version == "v1alpha":
         reflection.enable_server_reflection(names, server, pool)
     elif version == "v1":
@@ -209,6 +213,15 @@ def test_gateways_decide_as_the_catalog_says(site):
     assert statuses == [403, 200, 403, 403, 200, 403]
 
 
+def test_a_filter_makes_access_partial(site):
+    everybody = access_policy("many", {"from": [{"everybody": True}]})
+    module = {"name": "keys", "url": "https://files.test/keys.wasm", "sha256": "0" * 64}
+    everybody["spec"]["wasmFilters"] = [module]
+    site.federation.apply([everybody])
+    assert all("partly" in it for it in callers(catalog_in(site, "many")).values())
+    site.federation.delete([everybody])
+
+
 def test_a_port_that_is_not_http_has_the_access_of_a_connection(site):
     api = catalog_in(site, "opaque")
     assert set(callers(api).values()) == {"nobody"}
@@ -256,6 +269,7 @@ def test_a_failure_has_a_reason_that_quotes_nothing(site, service, reason):
 def test_operations_beyond_the_limit_are_counted(site):
     api = catalog_in(site, "many")
     assert (len(api["operations"]), api["clusters"][0]["omitted"]) == (500, 100)
+    assert catalog_in(site, "elsewhere")["clusters"][0]["omitted"] == 1
 
 
 def test_hostile_text_stays_one_short_line_of_text(site):

@@ -1,9 +1,11 @@
 //! The limits of parsing, each with its unit and reason. Those of the result are in `api/types`.
 
-/// An OpenAPI document, or all responses of one reflection. The agent holds it in memory.
+/// An OpenAPI document, or the different files of one reflection. The agent holds it in memory.
 pub const DOCUMENT_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// One response of reflection: a file descriptor with those that it imports.
 pub const REFLECTION_MESSAGE_BYTES_MAX: usize = 1024 * 1024;
+/// What a file of reflection counts as, beside its bytes.
+pub(crate) const FILE_OVERHEAD_BYTES: usize = 64;
 /// gRPC services of one server. Each costs a request.
 pub(crate) const REFLECTION_SERVICES_MAX: usize = 100;
 /// Entries of one object that is read, such as `paths`: twenty times the operations that are kept.

@@ -44,7 +44,7 @@ pub fn parse(bytes: Vec<u8>, location: &str) -> Result<ApiListing, Error> {
     let title = ["title", "version"].map(|key| info.get(key).text().unwrap_or_default()).join(" ");
     let mut listing = ApiListing { title, ..ApiListing::default() };
     for (path, item) in root.get("paths").entries() {
-        listing.omitted += u32::from(item.get("$ref").text().is_some());
+        listing.omitted += u32::from(path == "$ref" || item.get("$ref").text().is_some());
         let base = server_path(item, location).or_else(|| base.clone());
         for method in METHODS {
             let operation = item.get(method);

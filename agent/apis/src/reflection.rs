@@ -115,6 +115,8 @@ pub struct Collector {
     /// Listed, and not described yet. A file may also describe services that are not served.
     pending: BTreeSet<String>,
     listing: ApiListing,
+    /// Servers send a file again for each of its services.
+    files: BTreeSet<Vec<u8>>,
     bytes: usize,
 }
 
@@ -127,7 +129,7 @@ impl Collector {
         let short = names.into_iter().filter(|name| name.len() < API_PATH_BYTES_MAX);
         let pending: BTreeSet<_> = short.take(limits::REFLECTION_SERVICES_MAX).collect();
         let listing = ApiListing { omitted: saturate(count - pending.len()), ..Default::default() };
-        Ok(Self { pending, listing, bytes: 0 })
+        Ok(Self { pending, listing, files: BTreeSet::new(), bytes: 0 })
     }
 
     /// The requests whose responses [`Self::add`] takes.
@@ -140,12 +142,16 @@ impl Collector {
     }
 
     pub fn add(&mut self, response: Response) -> Result<(), Error> {
-        self.bytes += response.encoded_len();
-        if self.bytes > limits::DOCUMENT_BYTES_MAX {
-            return Err(Error::TooLarge);
-        }
         for file in response.files.into_iter().flat_map(|files| files.encoded) {
+            if self.files.contains(&file) {
+                continue;
+            }
+            self.bytes += file.len() + limits::FILE_OVERHEAD_BYTES;
+            if self.bytes > limits::DOCUMENT_BYTES_MAX {
+                return Err(Error::TooLarge);
+            }
             let FileDescriptor { package, services } = decode(&file)?;
+            self.files.insert(file);
             if package.len() >= API_PATH_BYTES_MAX {
                 continue;
             }

@@ -25,6 +25,8 @@ pub(super) async fn list(address: SocketAddr, tls: ProbeTls) -> Result<ApiListin
         let listed = async { ask(&channel, method, vec![Request::list()]).await?.message().await };
         let mut collector = match listed.await {
             Err(status) if status.code() == Code::Unimplemented => continue,
+            // Some proxies say this of a method that they do not know.
+            Err(status) if status.code() == Code::Unavailable && method == METHODS[0] => continue,
             listed => Collector::new(listed.map_err(failed)?.ok_or(reflection::Error::NoList)?)?,
         };
         let requests = collector.requests();

@@ -64,7 +64,7 @@ impl<'a> ServiceRules<'a> {
         authorize(self.snapshot_for(caller), caller, &operation)
     }
 
-    /// What else an allowed call depends on: a certificate, or an authorizer.
+    /// What else an allowed call depends on: a certificate, a filter or an authorizer.
     pub(super) fn condition(
         &self,
         caller: &CallerInfo,
@@ -73,6 +73,12 @@ impl<'a> ServiceRules<'a> {
         let (service, snapshot) = (self.service, self.snapshot_for(caller));
         if entry(snapshot, service)?.requires_certificate() && !is_edge(caller) {
             return Some(format!("`{service}` demands a certificate"));
+        }
+        if let Some((_, filter)) = requirements::wasm_filters(snapshot, operation).next() {
+            return Some(format!(
+                "`{service}` depends on the WebAssembly filter `{}`",
+                filter.name
+            ));
         }
         let asked = requirements::authorizers(snapshot, operation).next()?;
         Some(format!("`{service}` depends on the authorizer `{}`", asked.authorizer.service))
