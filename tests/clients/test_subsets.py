@@ -6,8 +6,8 @@ from contextlib import contextmanager
 import pytest
 
 from clients.secured import curl, expect, route, secured
-from clients.test_edge_guards import rialto
-from harness.federation import reference, resource
+from clients.test_edge_guards import explain, rialto
+from harness.federation import GATEWAY, reference, resource, write
 from harness.processes import output_of, wait_for
 
 PORT = 80
@@ -125,6 +125,49 @@ def test_the_services_capacity_and_faults_hold_for_a_route_to_a_subset(site):
         assert curl(site.edge).status == 418
     finally:
         site.federation.rialto("fault", "tests/reviews", "--stop", "--wait")
+
+
+def test_a_new_subset_opens_nothing(site):
+    file = write(site.directory / "v3.yaml", subset("v3"))
+    applied = json.loads(rialto(site, "apply", "--dry-run", "-f", str(file), "-o", "json"))
+    assert [it.get("gains", []) for it in applied["written"]] == [[]]
+
+
+def test_a_drain_names_the_subsets_that_stay(site):
+    wait_for(
+        "the subsets' health",
+        lambda: "tests/reviews-v2" in site.federation.rialto("drain", "home", "--dry-run"),
+    )
+
+
+def test_a_subset_does_not_import_a_service_that_a_cluster_may_not_call(site):
+    at_home = policy("AccessPolicy", action="ALLOW", rules=[{"from": [{"clusters": ["home"]}]}])
+    explain = ("explain", "--from", "tests/client@away", "--to", "tests/reviews")
+    site.federation.apply([site.away.resource(imports={"mode": "Allowed"})])
+    with applied(site, at_home):
+        assert "reviews.tests.svc.clusterset.local is" not in rialto(site, *explain)
+    site.federation.apply([site.away.resource()])
+    assert "reviews.tests.svc.clusterset.local is" in rialto(site, *explain)
+    expect(200, site.urls[1])
+
+
+def test_explain_knows_that_a_tcp_listener_reads_no_request(site):
+    listener = {"name": "raw", "port": 8000, "protocol": "TCP"}
+    gateway = resource("Gateway", GATEWAY, {"gatewayClassName": "rialto", "listeners": [listener]})
+    rules = [{"backendRefs": [reference("reviews-v2") | {"port": PORT}]}]
+    raw = resource("TCPRoute", "raw", {"parentRefs": [{"name": GATEWAY}], "rules": rules})
+    before = (file := site.objects / "objects.yaml").read_text()
+    aside = site.directory / "aside.yaml"
+    aside.write_text("\n---\n".join(map(json.dumps, (gateway, raw))))
+    aside.rename(file)
+    expect(200, url := f"http://{site.home.host}:8000/")
+    with applied(site, policy("AccessPolicy", action="DENY", rules=[{"to": [{"paths": ["/a"]}]}])):
+        explained = explain(site, "tcp://edge:8000")
+        assert ("without reading its requests" in explained, "RIA2002" in explained) == (True, True)
+        assert curl(url).status != 200
+    aside.write_text(before)
+    aside.rename(file)
+    expect(200, site.edge)
 
 
 def test_a_plan_does_not_vouch_for_other_labels(site):

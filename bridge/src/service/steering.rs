@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use rialto_control::state::State;
 use rialto_control::state::command::{Action, Put};
 use rialto_control::state::traffic::shift::UnshiftScope;
+use rialto_insight::view::subsets_confined_to;
 use rialto_rest::server::{ActionWrites, ApiResult, TrafficApi, WriteContext};
 use rialto_types::api::command;
 use rialto_types::api::fault::FaultRequest;
@@ -14,7 +15,7 @@ use rialto_types::api::{
 };
 use rialto_types::error::Problem;
 use rialto_types::id::{ClusterName, ServiceName};
-use rialto_types::object::{Key, Resource};
+use rialto_types::object::{Key, Kind, Resource};
 use rialto_wire::identity::now;
 
 use super::write::{dry_run_write, write, write_proposal};
@@ -38,7 +39,13 @@ impl TrafficApi for SteeringService {
         let written =
             write(&self.node, Action::SetDrained { cluster: cluster.clone(), drained }, context)
                 .await?;
-        let (mut moved, mut kept) = self.node.store.copy().drain_effect(&cluster);
+        let state = self.node.store.copy();
+        let (mut moved, mut kept) = state.drain_effect(&cluster);
+        // A drain must not wait for other nodes without need.
+        if drained && state.resources(Kind::ServiceSubset).next().is_some() {
+            let liveness = self.node.liveness_cached().await;
+            kept.extend(subsets_confined_to(&state, &liveness.merged.agents, &cluster));
+        }
         for services in [&mut moved, &mut kept] {
             services.retain(|service| visibility.sees_services_in(&service.namespace));
         }

@@ -55,6 +55,7 @@ pub(crate) use level::needs_attention;
 pub use level_history::LevelHistory;
 pub use overview::add_checks;
 pub use stats::ViewMetrics;
+pub use subsets::subsets_confined_to;
 
 /// The merged liveness data of all control plane nodes, with ages.
 #[derive(Debug, Clone, Default, PartialEq)]

@@ -381,6 +381,17 @@ pub fn routed_backend<'a>(
     choose_backend(snapshot, request, draw, &mut NoTrace).ok().map(|(backend, _)| backend)
 }
 
+/// Like [`routed_backend`], even if the backend does not exist: a rollout must see those failures.
+pub fn intended_backend(
+    snapshot: &Snapshot,
+    request: &RouteRequest<'_>,
+    draw: u64,
+) -> Option<ServiceName> {
+    let mut named = None;
+    let found = choose_backend(snapshot, request, draw, &mut named);
+    found.map_or(named, |(backend, _)| Some(backend.clone()))
+}
+
 /// Selects a local endpoint for an inbound call from a peer gateway.
 pub fn choose_endpoint(
     snapshot: &Snapshot,

@@ -1,6 +1,5 @@
 //! `rialto explain`: traces a hypothetical request through the real routing and authorization code.
 
-use std::convert::identity;
 use std::time::Instant;
 
 use rialto_types::api::{ExplainRequest, ExplainStep, Explanation};
@@ -41,20 +40,30 @@ pub fn explain(
     now: (Instant, Timestamp),
     draw: u64,
 ) -> Explanation {
-    explain_with_codes(snapshot, view, request, now, draw, identity)
+    explain_entered(snapshot, view, request, now, draw, Ingress::Workload)
 }
 
-/// Like [`explain`], for a gateway that reports some errors under another code.
-pub(crate) fn explain_with_codes(
+/// How a call enters its gateway.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Ingress {
+    Workload,
+    /// An edge reports some errors of requests under another code.
+    EdgeRequest(fn(Code) -> Code),
+    /// An edge's listener that does not read requests, whatever the backend's port speaks.
+    EdgeConnection,
+}
+
+/// Like [`explain`], for any way into a gateway.
+pub(crate) fn explain_entered(
     snapshot: &Snapshot,
     view: Option<LocalView<'_>>,
     request: &ExplainRequest,
     (now, time): (Instant, Timestamp),
     draw: u64,
-    reported_code: fn(Code) -> Code,
+    ingress: Ingress,
 ) -> Explanation {
     let mut steps: Vec<ExplainStep> = Vec::new();
-    let result = trace_request(snapshot, view, request, (now, time), draw, &mut steps);
+    let result = trace_request(snapshot, view, (request, ingress), (now, time), draw, &mut steps);
     let (outcome, allowed) = match result {
         Ok((outcome, None)) => (outcome, true),
         Ok((outcome, Some(denied))) => {
@@ -62,7 +71,10 @@ pub(crate) fn explain_with_codes(
         }
         Err(refusal) => {
             let text = refusal.to_string().replace(SEE_EXPLAIN, "");
-            let code = reported_code(refusal.code);
+            let code = match ingress {
+                Ingress::EdgeRequest(reported_code) => reported_code(refusal.code),
+                Ingress::Workload | Ingress::EdgeConnection => refusal.code,
+            };
             (format!("{code}: {text}"), code == Code::NoHealthyEndpoint)
         }
     };
@@ -73,7 +85,7 @@ pub(crate) fn explain_with_codes(
 fn trace_request(
     snapshot: &Snapshot,
     view: Option<LocalView<'_>>,
-    request: &ExplainRequest,
+    (request, ingress): (&ExplainRequest, Ingress),
     (now, time): (Instant, Timestamp),
     draw: u64,
     steps: &mut Vec<ExplainStep>,
@@ -81,9 +93,9 @@ fn trace_request(
     if headless::applies(snapshot, request) {
         return headless::trace(snapshot, view, request, (now, time), draw, steps);
     }
-    let (port, protocol) = explain_name(snapshot, request, steps)?;
+    let (port, protocol) = explain_name(snapshot, (request, ingress), steps)?;
     let headers = headers(request);
-    let head = http_request(request, &headers);
+    let head = http_request(request, protocol, &headers);
     let path = head.path;
     let http = protocol.is_http().then_some(head);
     let server_name = request.server_name.as_deref();
@@ -183,7 +195,7 @@ fn flow_kind<'a>(
 
 fn explain_name(
     snapshot: &Snapshot,
-    request: &ExplainRequest,
+    (request, ingress): (&ExplainRequest, Ingress),
     steps: &mut Vec<ExplainStep>,
 ) -> Result<(u16, AppProtocol), CallError> {
     let (entry, port, protocol) = find_port(snapshot, request)?;
@@ -197,6 +209,13 @@ fn explain_name(
     explain_hostnames(snapshot, request, steps);
     steps.step(Stage::Name, format_args!("port {port} speaks {}", protocol.as_str()));
     explain_pinning(entry, &request.from_cluster, steps);
+    if matches!(ingress, Ingress::EdgeConnection) && protocol.is_http() {
+        if protocol.is_declared_http() {
+            let text = "the listener carries the connection as TCP, without reading its requests";
+            steps.step(Stage::Route, format_args!("{text}"));
+        }
+        return Ok((port, AppProtocol::Tcp));
+    }
     Ok((port, protocol))
 }
 
@@ -230,12 +249,14 @@ fn find_port<'a>(
 
 fn http_request<'a>(
     request: &'a ExplainRequest,
+    protocol: AppProtocol,
     headers: &'a [(&'a str, &'a [u8])],
 ) -> HttpRequest<'a> {
     let path = request.path.as_deref().unwrap_or("/");
     let (path, query) =
         path.split_once('?').map_or((path, None), |(path, query)| (path, Some(query)));
-    HttpRequest::new(request.method.as_deref().unwrap_or("GET"), path, query, headers)
+    let method = if protocol.is_rpc() { "POST" } else { "GET" };
+    HttpRequest::new(request.method.as_deref().unwrap_or(method), path, query, headers)
 }
 
 /// Adds the service's names outside `clusterset.local`, and whether callers here can use them.

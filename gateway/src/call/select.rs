@@ -170,7 +170,7 @@ impl<'a> TargetSelector<'a> {
             return Some(service.clone());
         }
         let request = RouteRequest { service, port, flow, caller: Some(caller), excluded: &[] };
-        choose::routed_backend(&self.tables.snapshot, &request, draw).cloned()
+        choose::intended_backend(&self.tables.snapshot, &request, draw)
     }
 
     fn suspects(self) -> Vec<TriedTarget> {

@@ -83,7 +83,8 @@ pub(crate) fn read(
     found.sort_by_key(|found| {
         let kind = found.resource.spec.kind();
         let is_early = kind <= Kind::Workspace || (exposes_any && protects(kind));
-        (!matches!(kind, Kind::Tenant | Kind::Role), !is_early, kind)
+        let place = if kind == Kind::ServiceSubset { Kind::ServiceExport } else { kind };
+        (!matches!(kind, Kind::Tenant | Kind::Role), !is_early, place, kind)
     });
     Ok(found)
 }
@@ -132,7 +133,8 @@ fn expand_paths(paths: &[PathBuf]) -> Result<Vec<PathBuf>, CliError> {
         for entry in std::fs::read_dir(path).map_err(unreadable)? {
             let file = entry.map_err(unreadable)?.path();
             let extension = file.extension().and_then(|extension| extension.to_str());
-            if file.is_file() && matches!(extension, Some("yaml" | "yml" | "json")) {
+            let extension = extension.map(str::to_ascii_lowercase);
+            if file.is_file() && matches!(extension.as_deref(), Some("yaml" | "yml" | "json")) {
                 inside.push(file);
             } else if file.is_dir() && !is_hidden(&file) && !paths.contains(&file) {
                 let text =

@@ -61,6 +61,12 @@ impl State {
         // An AccessPolicy also protects a service that is not exported.
         let needs_export = resource.spec.kind() != Kind::AccessPolicy || !self.covers_edges();
         let why = move |reference: Reference| {
+            if let (Spec::ServiceAlias(_), Reference::Service(name)) = (&resource.spec, &reference)
+                && let Some(subset) = self.subset(name)
+            {
+                let whole = subset.service;
+                return Some(format!("{name} is a subset, which has no address; name {whole}"));
+            }
             let exists = matches!(&reference, Reference::Service(it) if self.has_service(it));
             if exists && !needs_export { None } else { self.why_dangling(reference) }
         };
@@ -106,7 +112,9 @@ impl State {
 
     /// Warnings about the objects that still refer to a deleted one.
     pub(super) fn warnings_of_removal(&self, key: &Key) -> Vec<String> {
-        let (Kind::ServiceExport, Some(namespace)) = (key.kind, &key.namespace) else {
+        let (Kind::ServiceExport | Kind::ServiceSubset, Some(namespace)) =
+            (key.kind, &key.namespace)
+        else {
             return Vec::new();
         };
         let service = ServiceName::new(namespace.clone(), key.name.clone());

@@ -32,7 +32,10 @@ pub fn gains(before: &State, after: &State, permissions: &Permissions) -> Vec<Ac
     let mut gains = Vec::new();
     for service in diff.access.union(&diff.services).filter(|it| may_read(&it.namespace)) {
         let [old, new] = states.map(|state| ServiceRules::new(state, service));
-        if !may_open(&old, &new) {
+        // A new subset has all policies of its service.
+        let is_new_subset = !old.is_exported()
+            && after.subset(service).is_some_and(|it| before.is_exported(&it.service));
+        if is_new_subset || !may_open(&old, &new) {
             continue;
         }
         gains.extend(lifted_requirement(&old, &new).map(|reason| unspecified(service, reason)));

@@ -29,6 +29,19 @@ impl SubsetHealth {
         Self(all)
     }
 
+    /// The subsets whose only healthy endpoints outside drained clusters are in this one.
+    fn confined_to(&self, state: &State, cluster: &ClusterName) -> Vec<ServiceName> {
+        let takes_over = |(other, is_healthy): (&ClusterName, &bool)| {
+            *is_healthy
+                && other != cluster
+                && state.cluster_spec(other).is_some_and(|it| !it.drained)
+        };
+        let confined = self.0.iter().filter(|(_, clusters)| {
+            clusters.get(cluster) == Some(&true) && !clusters.iter().any(takes_over)
+        });
+        confined.map(|(name, _)| name.clone()).collect()
+    }
+
     /// In one cluster, or in any. `None` if no gateway serves a subset of this name.
     pub(crate) fn level(&self, name: &ServiceName, cluster: Option<&ClusterName>) -> Option<Level> {
         let reports = self.0.get(name)?.iter().filter(|it| cluster.is_none_or(|own| own == it.0));
@@ -38,4 +51,13 @@ impl SubsetHealth {
             None => Level::Unknown,
         })
     }
+}
+
+/// The subsets that a cluster goes on serving while it is drained.
+pub fn subsets_confined_to(
+    state: &State,
+    agents: &[AgentReport],
+    cluster: &ClusterName,
+) -> Vec<ServiceName> {
+    SubsetHealth::new(state, agents).confined_to(state, cluster)
 }

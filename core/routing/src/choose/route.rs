@@ -77,6 +77,7 @@ pub(super) fn choose<'a, T: DecisionTrace>(
         let WeightedBackend { service: name, weight, .. } = chosen;
         trace.step(Stage::Route, format_args!("backend {name}, weight {weight} of {total}"));
     }
+    trace.backend(&chosen.service);
     resolve_backend(snapshot, rule, chosen, request, session)
 }
 

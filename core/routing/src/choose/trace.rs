@@ -4,6 +4,7 @@
 use std::fmt;
 
 use rialto_types::api::ExplainStep;
+use rialto_types::id::ServiceName;
 
 /// The stage of a decision to which a step belongs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -45,6 +46,21 @@ pub trait DecisionTrace {
     const ENABLED: bool;
 
     fn step(&mut self, stage: Stage, text: fmt::Arguments<'_>);
+
+    /// Called with the backend that a rule's weights select, before it is looked up.
+    #[inline]
+    fn backend(&mut self, _: &ServiceName) {}
+}
+
+/// Keeps only the name of the selected backend.
+impl DecisionTrace for Option<ServiceName> {
+    const ENABLED: bool = false;
+
+    fn step(&mut self, _: Stage, _: fmt::Arguments<'_>) {}
+
+    fn backend(&mut self, name: &ServiceName) {
+        *self = Some(name.clone());
+    }
 }
 
 /// Discards all steps.

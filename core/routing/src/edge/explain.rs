@@ -1,7 +1,6 @@
 //! `rialto explain` for an edge: the edge's own decision, then the call that it makes.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::convert::identity;
 use std::time::Instant;
 
 use rialto_types::api::{ExplainRequest, ExplainStep, Explanation};
@@ -17,7 +16,7 @@ use super::router::{
 };
 use super::view::health_failure;
 use crate::choose::{CallError, DecisionTrace, HttpRequest, Stage, port_protocol};
-use crate::explain::{LocalView, explain_with_codes};
+use crate::explain::{Ingress, LocalView, explain_entered};
 
 /// What keeps a running edge from serving its table.
 #[derive(Debug, Default)]
@@ -54,8 +53,11 @@ pub fn explain(
     let (outcome, allowed) = match result {
         Ok(EdgeOutcome::Call(call)) => {
             namespaces.insert(call.service.namespace.clone());
-            let code = if call.method.is_some() { http_error_code } else { identity };
-            let rest = explain_with_codes(snapshot, Some(view), &call, (now, time), draw, code);
+            let ingress = match call.method {
+                Some(_) => Ingress::EdgeRequest(http_error_code),
+                None => Ingress::EdgeConnection,
+            };
+            let rest = explain_entered(snapshot, Some(view), &call, (now, time), draw, ingress);
             // An edge resolves no DNS name.
             steps.extend(rest.steps.into_iter().filter(|it| it.stage != Stage::Name.as_str()));
             (rest.outcome, rest.allowed)

@@ -144,7 +144,7 @@ fn trace_named(
     let ExplainRequest { service, from_cluster, .. } = request;
     let (_, port, protocol) = find_port(snapshot, request)?;
     let headers = headers(request);
-    let http = protocol.is_http().then(|| http_request(request, &headers));
+    let http = protocol.is_http().then(|| http_request(request, protocol, &headers));
     let flow = flow_kind(http, protocol, None);
     let call = &RouteRequest { service, port, flow, caller: None, excluded: &[] };
     let via = match view {

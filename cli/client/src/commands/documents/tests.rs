@@ -177,6 +177,19 @@ fn directories_are_read_in_name_order_and_duplicates_are_rejected() -> std::io::
 }
 
 #[test]
+fn a_subset_goes_before_the_route_that_names_it() -> std::io::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let subset = "{apiVersion: rialto.dev/v1alpha1, kind: ServiceSubset, metadata: {namespace: \
+                  books, name: v1}, spec: {service: reviews, labels: {version: v1}}}";
+    std::fs::write(dir.path().join("A.yaml"), ROUTE)?;
+    std::fs::write(dir.path().join("B.YAML"), format!("---\n{subset}"))?;
+    let found = read(&[dir.path().to_path_buf()], None).expect("two resources");
+    let keys: Vec<String> = found.iter().map(|found| found.resource.key().to_string()).collect();
+    assert_eq!(keys, ["ServiceSubset books/v1", "HTTPRoute books/reviews"]);
+    Ok(())
+}
+
+#[test]
 fn input_without_resources_is_an_error() -> std::io::Result<()> {
     let dir = tempfile::tempdir()?;
     let failure = read(&[dir.path().to_path_buf()], None).expect_err("the folder is empty");

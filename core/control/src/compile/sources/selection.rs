@@ -21,10 +21,11 @@ impl Compilation {
     pub(super) fn is_imported(&self, cluster: &ClusterView<'_>, service: &ServiceName) -> bool {
         let settings = &cluster.spec.imports;
         let is_wanted = || self.state.demand_for(service).is_wanted_by(cluster.name, settings);
-        let is_allowed = || match self.access.get(service).map(|it| &*it.entry) {
+        let admits = |name: &ServiceName| match self.access.get(name).map(|it| &*it.entry) {
             Some(SnapshotEntry::Access(entry)) => may_call(entry, cluster.name, cluster.namespaces),
             Some(_) | None => true,
         };
+        let is_allowed = || admits(service) && self.subset_of(service).is_none_or(admits);
         cluster.has_namespace(&service.namespace)
             && match settings.mode {
                 ImportMode::All => true,
