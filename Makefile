@@ -208,6 +208,7 @@ check: check-format check-dependencies check-scripts check-page check-rust ## fo
 check-format:
 	$(CARGO) fmt --all --check
 	$(CARGO) fmt $(BENCH_TOOLS) --check
+	$(CARGO) fmt --manifest-path bench/filter/Cargo.toml --check
 
 check-dependencies:
 	@command -v cargo-deny >/dev/null || \

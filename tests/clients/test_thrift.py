@@ -264,11 +264,11 @@ def test_explain_takes_a_call_for_a_post(site: Site) -> None:
 
 
 def test_a_fixed_response_does_not_replace_the_error_of_a_call(site: Site) -> None:
-    with (
-        site.applied("TrafficPolicy", {"fallback": {"answer": {"status": 200}}}, "empty"),
-        pytest.raises(TApplicationException, match="RIA2003"),
-    ):
-        Client(Address(site.away.resolve(["empty"])["empty"], COMPACT)).call("who")
+    with site.applied("TrafficPolicy", {"fallback": {"answer": {"status": 200}}}, "empty"):
+        with pytest.raises(TApplicationException, match="RIA2003"):
+            Client(Address(site.away.resolve(["empty"])["empty"], COMPACT)).call("who")
+        with pytest.raises(RuntimeError, match="RIA2003"):
+            site.federation.rialto("explain", "--from", "away", "--to", f"{NAMESPACE}/empty")
 
 
 def test_no_client_gets_around_a_policy_on_a_method(site: Site, tmp_path: Path) -> None:

@@ -38,6 +38,7 @@ def obedient_module() -> bytes:
     it = wasm.Module()
     call = wasm.pairs({":method": "GET", ":path": "/keys/ann", ":authority": "keys"})
     it.export("proxy_on_configure", 2, 1, it.call("define_metric", 0, "seen", METRIC))
+    grpc_message = wasm.pairs({"grpc-message": "too%20fast"})
     refusal = (it.respond(409, "used before", {}), PAUSE)
     on_request = [
         it.call("increment_metric", wasm.load(METRIC), b"\x42\x01"),
@@ -65,7 +66,7 @@ def obedient_module() -> bytes:
         ),
         it.when(
             "do-exhaust",
-            it.call("send_local_response", 200, "", "", wasm.pairs({"grpc-message": "slow"}), 8),
+            it.call("send_local_response", 200, "", "", grpc_message, 8),
             PAUSE,
         ),
         it.when(
@@ -276,7 +277,7 @@ def test_a_filter_chooses_the_status_of_a_grpc_call(site):
         ):
             channel.unary_unary("/Tests/Echo")(b"", timeout=60, metadata=[("do-exhaust", "1")])
         assert raised.value.code() == grpc.StatusCode.RESOURCE_EXHAUSTED
-        assert raised.value.details() == "slow"
+        assert raised.value.details() == "too fast"
 
 
 def test_responses_without_a_length_pass_a_filter_that_reads_bodies(site):

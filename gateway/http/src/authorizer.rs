@@ -4,6 +4,7 @@
 use std::net::IpAddr;
 
 use bytes::{BufMut as _, Bytes, BytesMut};
+use percent_encoding::percent_decode_str;
 use rialto_routing::normalize::is_same_header;
 use rialto_types::authorizer::AuthorizerOptions;
 use rialto_types::id::ServiceName;
@@ -61,7 +62,10 @@ impl Denial {
         let named = header("grpc-status").and_then(|it| it.parse().ok());
         let derived = status_from_http(if self.status == 200 { 403 } else { self.status });
         let message = header("grpc-message").filter(|_| self.body.is_empty());
-        let message = message.map_or_else(|| String::from_utf8_lossy(&self.body), Into::into);
+        let message = message.map_or_else(
+            || String::from_utf8_lossy(&self.body),
+            |it| percent_decode_str(it).decode_utf8_lossy(),
+        );
         let status = named.filter(|it| (1..=16).contains(it)).unwrap_or(derived);
         (status, message.chars().take(message_chars_max).collect())
     }

@@ -98,9 +98,7 @@ impl<F: Future<Output = FinishedCall>> ClientConnection<'_, F> {
             {
                 self.start(frame, &proxy)?;
             }
-            if draining.is_terminated() && self.is_idle() {
-                return Ok(());
-            }
+            let may_close = draining.is_terminated() && self.is_idle();
             let may_read = self.has_room();
             let may_stall = !may_read || !self.input.bytes().is_empty();
             // Replies that are ready together leave in one write.
@@ -118,6 +116,8 @@ impl<F: Future<Output = FinishedCall>> ClientConnection<'_, F> {
                     Ok(chunk) if !chunk.is_empty() => self.input.push(chunk)?,
                     Ok(_) | Err(_) => return Ok(()),
                 },
+                // After the read, so that a call that has arrived is served.
+                () = async {}, if may_close => return Ok(()),
                 () = async { sleep(limits::STALL_TIME_MAX).await }, if may_stall => {
                     return Err(RpcError::Stalled);
                 }

@@ -79,15 +79,23 @@ pub(crate) struct Inputs {
 
 #[derive(Debug, Default)]
 pub(crate) struct Recording<T> {
-    values: Vec<T>,
-    replayed: usize,
+    /// Each with its key, in the order of the callbacks' questions.
+    values: Vec<(Bytes, T)>,
+    /// What the current replay has not asked for yet.
+    unused: Vec<(Bytes, T)>,
+}
+
+impl<T: Clone> Recording<T> {
+    fn rewind(&mut self) {
+        self.unused.clone_from(&self.values);
+    }
 }
 
 impl Inputs {
     pub(crate) fn rewound(mut self) -> Self {
-        self.times.replayed = 0;
-        self.shared_values.replayed = 0;
-        self.write_statuses.replayed = 0;
+        self.times.rewind();
+        self.shared_values.rewind();
+        self.write_statuses.rewind();
         self
     }
 }
@@ -117,20 +125,24 @@ impl VmState {
         self.stream.as_ref().is_some_and(|it| it.is_replay)
     }
 
-    /// Records `current` and returns it. In a replay, returns the recorded value instead.
+    /// Records `current`, of `size` bytes, and returns it. In a replay, returns what was recorded
+    /// for the key instead, if anything was.
     pub(crate) fn recorded<T: Clone>(
         &mut self,
         select: fn(&mut Inputs) -> &mut Recording<T>,
-        current: T,
+        key: Bytes,
+        (current, size): (T, usize),
     ) -> T {
         let Some(stream) = &mut self.stream else { return current };
-        let Recording { values, replayed } = select(&mut stream.inputs);
+        let Recording { values, unused } = select(&mut stream.inputs);
         if stream.is_replay {
-            *replayed += 1;
-            return values.get(*replayed - 1).cloned().unwrap_or(current);
+            let found = unused.iter().position(|(own, _)| *own == key);
+            return found.map_or(current, |at| unused.remove(at).1);
         }
-        if values.len() < limits::RECORDED_INPUTS_MAX {
-            values.push(current.clone());
+        if values.len() < limits::RECORDED_INPUTS_MAX
+            && key.len() + size <= limits::RECORDED_INPUT_BYTES_MAX
+        {
+            values.push((key, current.clone()));
         }
         current
     }

@@ -44,7 +44,7 @@ pub(crate) const CALLS_MAX: usize = 8;
 pub(crate) const CALL_BODIES_BYTES_MAX: usize = 256 * 1024;
 /// The inputs of each kind that a request records for a replay, and the size of each.
 pub(crate) const RECORDED_INPUTS_MAX: usize = 32;
-pub(crate) const RECORDED_VALUE_BYTES_MAX: usize = 4 * 1024;
+pub(crate) const RECORDED_INPUT_BYTES_MAX: usize = 4 * 1024;
 /// The properties that a filter sets for one request.
 pub(crate) const PROPERTY_BYTES_MAX: usize = 16 * 1024;
 

@@ -116,6 +116,7 @@ impl Drop for Stream {
         let has_context = self.generation == Some(slot.generation) && self.state.is_some();
         let Some(instance) = slot.instance.as_mut().filter(|_| has_context) else { return };
         if self.quota.rest_due() > limits::CLEANUP_REST_DUE_MAX {
+            self.filter.plugin.log(3, b"is restarted, because its namespace's filters are busy");
             return slot.discard();
         }
         let mut fuel = limits::FUEL;

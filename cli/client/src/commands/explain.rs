@@ -44,7 +44,7 @@ struct RequestArguments {
     /// One endpoint of a headless service
     #[arg(long, value_name = "HOST.CLUSTER", requires = "to")]
     endpoint: Option<EndpointName>,
-    /// The request's method [default: GET]
+    /// The request's method [default: GET; POST for Dubbo and Thrift]
     #[arg(long)]
     method: Option<String>,
     /// The request's path and query [default: /]

@@ -143,11 +143,13 @@ pub(super) fn explain_fallback(
         let mut types = http.headers.iter().filter(|(name, _)| *name == "content-type");
         types.any(|(_, value)| value.starts_with(b"application/grpc"))
     });
+    let is_rpc = crate::choose::port_protocol(snapshot, service, request.port)
+        .is_some_and(AppProtocol::is_rpc);
     let (what, outcome) = match configured {
         Some(FallbackEntry::Service(other)) => {
             (format!("`{other}` is tried instead"), format!("to `{other}`, which is tried instead"))
         }
-        Some(FallbackEntry::Answer(answer)) if !is_grpc => {
+        Some(FallbackEntry::Answer(answer)) if !is_grpc && !is_rpc => {
             let what = format!("{} with the configured response", answer.status);
             (format!("the caller gets {what}"), format!("fallback: {what}"))
         }

@@ -170,8 +170,6 @@ fn install(
     if !source.matches(module) {
         return Err(LoadError::Digest);
     }
-    let quota = Arc::clone(&source.limits.quota);
-    let compiled = quota.module(&source.spec.sha256, module)?;
     if let Some(path) = path {
         // If this fails, so does the write.
         let _ = path.parent().map(std::fs::create_dir_all);
@@ -179,5 +177,7 @@ fn install(
             tracing::warn!(error = %Chain(&error), "a filter's module is not stored on disk");
         }
     }
+    let quota = Arc::clone(&source.limits.quota);
+    let compiled = quota.module(&source.spec.sha256, module)?;
     Ok(Filter::new(compiled, source.owner.clone(), Arc::clone(&source.spec), quota)?)
 }

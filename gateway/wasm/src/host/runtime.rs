@@ -31,7 +31,7 @@ pub(super) fn now() -> [u8; 8] {
 }
 
 pub(super) fn time(guest: &mut Guest<'_>, arguments: &Arguments) -> HostResult {
-    let time = guest.state().recorded(|it| &mut it.times, now());
+    let time = guest.state().recorded(|it| &mut it.times, Bytes::new(), (now(), 0));
     guest.write(arguments.u32(0), &time)
 }
 
@@ -104,10 +104,9 @@ pub(super) fn set_property(guest: &mut Guest<'_>, arguments: &Arguments) -> Host
 
 pub(super) fn get_shared(guest: &mut Guest<'_>, arguments: &Arguments) -> HostResult {
     let key = guest.read(arguments, 0)?;
-    let mut found = guest.state().plugin.shared_value(&key);
-    if found.as_ref().is_none_or(|(value, _)| value.len() <= limits::RECORDED_VALUE_BYTES_MAX) {
-        found = guest.state().recorded(|it| &mut it.shared_values, found);
-    }
+    let found = guest.state().plugin.shared_value(&key);
+    let size = found.as_ref().map_or(0, |(value, _)| value.len());
+    let found = guest.state().recorded(|it| &mut it.shared_values, key, (found, size));
     let Some((value, version)) = found else { return Ok(Status::NOT_FOUND) };
     guest.write(arguments.u32(4), &version.to_le_bytes())?;
     guest.give(arguments, 2, &value)
@@ -116,13 +115,13 @@ pub(super) fn get_shared(guest: &mut Guest<'_>, arguments: &Arguments) -> HostRe
 pub(super) fn set_shared(guest: &mut Guest<'_>, arguments: &Arguments) -> HostResult {
     let (key, value) = (guest.read(arguments, 0)?, guest.read(arguments, 2)?);
     let state = guest.state();
-    let status =
-        match (!state.is_replay()).then(|| state.plugin.share(key, value, arguments.u32(4))) {
-            None | Some(Ok(())) => Status::OK,
-            Some(Err(WriteRefusal::Changed)) => Status::CAS_MISMATCH,
-            Some(Err(WriteRefusal::Full)) => Status::INTERNAL_FAILURE,
-        };
-    Ok(Status(state.recorded(|it| &mut it.write_statuses, status.0)))
+    let write = || state.plugin.share(key.clone(), value, arguments.u32(4));
+    let status = match (!state.is_replay()).then(write) {
+        None | Some(Ok(())) => Status::OK,
+        Some(Err(WriteRefusal::Changed)) => Status::CAS_MISMATCH,
+        Some(Err(WriteRefusal::Full)) => Status::INTERNAL_FAILURE,
+    };
+    Ok(Status(state.recorded(|it| &mut it.write_statuses, key, (status.0, 0))))
 }
 
 pub(super) fn define_metric(guest: &mut Guest<'_>, arguments: &Arguments) -> HostResult {
