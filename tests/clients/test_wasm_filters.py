@@ -482,6 +482,33 @@ def test_a_module_is_fetched_when_it_appears_and_then_kept_on_disk(site):
 
 
 @pytest.mark.slow
+def test_requests_avoid_a_gateway_that_cannot_get_a_module(site):
+    site.home.add_service("both", WEB, ["http"], HOST)
+    site.home.publish()
+    kept = publish(site, "kept", obedient_module() + b"\0" + wasm.sized(wasm.sized(b"kept")))
+    site.federation.apply([policy("both", kept)])
+    expect(200, urls_of(site, "both")["home"])
+    (site.modules / "kept.wasm").unlink()
+    # `late` prefers its own endpoint, and `away` prefers those of `late`.
+    late = site.federation.join("late", "quic")
+    late.add_service("both", WEB, ["http"], HOST)
+    late.publish()
+    order = {"targetRefs": [reference("both")], "order": ["late", "home"]}
+    site.federation.apply([resource("FailoverPolicy", "both", order)])
+    site.wait_for_finding("all requests through tests/kept fail")
+    for caller in (late, site.away):
+        url = f"http://{site.federation.address(caller, 'both', WEB, 'http')}"
+
+        def has_retried(caller=caller, url=url):
+            assert curl(url, "-d", "order") == (200, "order")
+            assert site.served[-1].headers["x-filtered"] == ["request"]
+            return 'retries_total{reason="filter_not_loaded"' in caller.page(9903, "/metrics")
+
+        wait_for("a retry", has_retried)
+    site.federation.delete([policy("both", kept)])
+
+
+@pytest.mark.slow
 def test_a_body_does_not_lift_the_pause_of_a_filter_that_got_no_approval(site):
     it = wasm.Module()
     call = wasm.pairs({":method": "GET", ":path": "/keys/nobody", ":authority": "keys"})

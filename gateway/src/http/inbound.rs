@@ -309,7 +309,10 @@ impl InboundRequest<'_, '_> {
                 Err(AttemptError::new(retry::AttemptFailure::NotConnected, "connect_failed"))
             }
             Ok(result) => Ok(result),
-            Err(reply) => {
+            Err(mut reply) => {
+                if let Some(value) = reply.as_missing_filter().map(|it| it.to_header()) {
+                    reply.headers.push(HeaderField { name: StreamRefusal::HEADER.into(), value });
+                }
                 self.filter_response = Some(Box::new(reply));
                 Ok(Err(ExchangeError::NotSent))
             }

@@ -7,6 +7,7 @@ use rialto_gateway_http::error::CodecError;
 use rialto_gateway_http::grpc;
 use rialto_gateway_http::head::{RequestHead, reason_phrase};
 use rialto_gateway_http::hop::ClientConnection;
+use rialto_gateway_tunnel::header::StreamRefusal;
 use rialto_routing::authorize::CallerInfo;
 use rialto_routing::failure::refusal::{RefusalCode, Rejection};
 use rialto_types::error::Code;
@@ -65,6 +66,12 @@ impl LocalResponse {
         let status = configured.status;
         let fallback = Some(Box::new(configured.clone()));
         Self { status, reason: "fallback", retry_after_s: None, fallback, ..self }
+    }
+
+    /// The refusal for a request that got no further than a missing filter, and so may be retried.
+    pub(crate) fn as_missing_filter(&self) -> Option<StreamRefusal> {
+        let code = RefusalCode::FilterNotLoaded;
+        (self.reason == code.label()).then(|| StreamRefusal::new(code, &self.text))
     }
 
     pub(crate) fn request_timeout() -> Self {

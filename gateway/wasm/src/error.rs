@@ -47,8 +47,9 @@ impl FilterError {
             | Self::Import(_)
             | Self::Export(_)
             | Self::ModulesTooLarge
-            | Self::Configuration => "filter_not_loaded",
-            Self::Trap(_) | Self::Diverged => "filter_trapped",
+            | Self::Configuration
+            | Self::Trap(_)
+            | Self::Diverged => "filter_trapped",
             Self::Fuel => "filter_fuel",
             Self::Memory => "filter_memory",
             Self::Busy => "filter_busy",

@@ -36,6 +36,8 @@ pub enum RefusalCode {
     TokenMissing,
     /// A rule needs a token, and the request's is not valid.
     TokenInvalid,
+    /// This gateway lacks a WebAssembly filter of the service.
+    FilterNotLoaded,
     /// A code of a newer peer.
     Other(u16),
 }
@@ -68,6 +70,7 @@ impl RefusalCode {
             Self::Limit => 12,
             Self::TokenMissing => 13,
             Self::TokenInvalid => 14,
+            Self::FilterNotLoaded => 15,
             Self::Other(number) => number,
         }
     }
@@ -88,6 +91,7 @@ impl RefusalCode {
             12 => Self::Limit,
             13 => Self::TokenMissing,
             14 => Self::TokenInvalid,
+            15 => Self::FilterNotLoaded,
             other => Self::Other(other),
         }
     }
@@ -109,6 +113,7 @@ impl RefusalCode {
             Self::Limit => "limit",
             Self::TokenMissing => "token_missing",
             Self::TokenInvalid => "token_invalid",
+            Self::FilterNotLoaded => "filter_not_loaded",
             Self::Other(_) => "other",
         }
     }
@@ -126,6 +131,7 @@ impl RefusalCode {
             Self::Overloaded | Self::AtCapacity => Code::Overloaded,
             Self::Limit => Code::LimitReached,
             Self::TokenMissing | Self::TokenInvalid => Code::JwtRequired,
+            Self::FilterNotLoaded => Code::FilterFailed,
             Self::Other(_) => Code::UpstreamFailed,
         }
     }
@@ -150,7 +156,9 @@ impl RefusalCode {
 
     pub fn retry_scope(self) -> RetryScope {
         match self {
-            Self::NotUnderstood | Self::Draining | Self::Overloaded => RetryScope::OtherGateway,
+            Self::NotUnderstood | Self::Draining | Self::Overloaded | Self::FilterNotLoaded => {
+                RetryScope::OtherGateway
+            }
             Self::NotExported
             | Self::NoEndpoint
             | Self::ConnectFailed

@@ -273,7 +273,10 @@ impl<'a> Retries<'a> {
             {
                 self.unserved.get_or_insert_with(|| by.clone());
             }
-            let is_whole_cluster = code.retry_scope() == RetryScope::OtherCluster;
+            // All local endpoints are behind this gateway's own filters.
+            let is_whole_cluster = code.retry_scope() == RetryScope::OtherCluster
+                || (code == RefusalCode::FilterNotLoaded
+                    && matches!(target, TriedTarget::Endpoint(_)));
             let tried =
                 if is_whole_cluster { TriedTarget::Cluster(cluster.clone()) } else { target };
             self.excluded.push(tried);

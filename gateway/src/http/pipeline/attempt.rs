@@ -135,7 +135,10 @@ impl<R: ChunkSource, W: ChunkSink> CallProtocol for OutboundRequest<'_, '_, '_, 
             let filtered = FilteredAttempt { http, attempt, head, is_http2, options: &options };
             return match rarely(|| filtered.run(request, *client, alarm)).await {
                 Ok(result) => self.finish_attempt(attempt.flow, result),
-                Err(reply) => Ok(Err(RequestAbort::Local(reply))),
+                Err(reply) => match reply.as_missing_filter() {
+                    Some(refusal) => Err(AttemptError::refused(refusal)),
+                    None => Ok(Err(RequestAbort::Local(reply))),
+                },
             };
         }
         let call = EndpointCall::new(http, attempt, head, is_http2);

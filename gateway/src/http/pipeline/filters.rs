@@ -13,6 +13,7 @@ use rialto_gateway_stores::filters::FilterRef;
 use rialto_gateway_wasm::{CallerProperties, Chain};
 use rialto_routing::admission;
 use rialto_routing::authorize::requirements;
+use rialto_routing::failure::refusal::RefusalCode;
 use rialto_routing::normalize::is_same_header;
 use rialto_types::error::Code;
 use rialto_types::resource::route::Scheme;
@@ -49,7 +50,7 @@ async fn start_chain(
     for wanted in named {
         filters.push(http.shared.metrics.filters.get(wanted).await.map_err(|problem| {
             let text = format!("the filter {}/{} cannot run: {problem}", wanted.0, wanted.1.name);
-            LocalResponse::new(Code::FilterFailed, "filter_not_loaded", text)
+            LocalResponse::new(Code::FilterFailed, RefusalCode::FilterNotLoaded.label(), text)
         })?);
     }
     let may_call = named.iter().any(|(_, spec)| !spec.upstreams.is_empty());
