@@ -606,6 +606,8 @@ pub fn port(text: &str) -> ServicePort {
         "auto" => AppProtocol::Auto,
         "detect" => AppProtocol::Detect,
         "udp" => AppProtocol::Udp,
+        "dubbo" => AppProtocol::Dubbo,
+        "thrift" => AppProtocol::Thrift,
         _ => AppProtocol::Tcp,
     };
     ServicePort { name, port: number.parse().expect("a port"), app_protocol }
