@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use rialto_control::liveness::{self, LivenessReport, MemberReport};
-use rialto_control::members::{MemberMonitor, awaited_repair, no_response_warning};
 use rialto_control::state::trust::Member;
+use rialto_operations::members::{MemberMonitor, awaited_repair, no_response_warning};
 use rialto_types::api::MemberStatus;
 use rialto_types::api::upgrade::MemberFormat;
 use rialto_types::error::Problem;

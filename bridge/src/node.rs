@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use rialto_control::liveness::{LivenessReport, MemberReport, NodeDiagnostics};
-use rialto_control::members::read_timeout_problem;
 use rialto_control::rbac::Permissions;
 use rialto_control::state::command::{Action, Command, Precondition};
-use rialto_control::upgrade;
 use rialto_insight::visibility::Visibility;
+use rialto_operations::members::read_timeout_problem;
+use rialto_operations::upgrade;
 use rialto_rest::server::ApiResult;
 use rialto_types::api::MemberRole;
 use rialto_types::api::upgrade::Upgrade;

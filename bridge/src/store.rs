@@ -4,10 +4,10 @@
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard};
 
 use bytes::Bytes;
-use rialto_control::members::is_hash_point;
 use rialto_control::state::access::auth::AuthState;
 use rialto_control::state::command::CommandDecodeError;
 use rialto_control::state::{Action, ApplyResult, Command, State, Success, codec};
+use rialto_operations::members::is_hash_point;
 use rialto_types::api::{ObjectChange, WriteResponse};
 use rialto_types::error::{Chain, Code, Problem};
 use rialto_types::format::Format;

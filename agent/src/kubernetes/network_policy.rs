@@ -1,5 +1,5 @@
 //! Writes the NetworkPolicies of exports that deny direct calls, and probes their pods. The
-//! decisions are in [`rialto_control::network_policy`].
+//! decisions are in [`rialto_operations::network_policy`].
 //!
 //! Each round reads its objects from the API server, so no stale cache can report a closed service.
 
@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use futures::StreamExt;
 use http::Method;
-use rialto_control::network_policy::{
+use rialto_operations::network_policy::{
     self, AdmittedProxies, Labels, MANAGED_LABEL, NetworkPolicy, ProbeOutcomes, SelectingService,
     Surroundings, managed_service,
 };

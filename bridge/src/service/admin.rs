@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use async_trait::async_trait;
-use rialto_control::members;
 use rialto_control::state::command::Action;
-use rialto_control::upgrade::{self, Repair};
+use rialto_operations::members;
+use rialto_operations::upgrade::{self, Repair};
 use rialto_rest::secret::TokenSecret;
 use rialto_rest::server::{AdminApi, ApiResult, WriteContext};
 use rialto_types::api::backup::Backup;

@@ -3,8 +3,8 @@
 use std::time::Instant;
 
 use futures::future::join_all;
-use rialto_control::import_expiry::ExpiryGuard;
 use rialto_control::state::command::Action;
+use rialto_operations::import_expiry::ExpiryGuard;
 use rialto_rest::server::ApiResult;
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::{ClusterName, Revision, ServiceName};

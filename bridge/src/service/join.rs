@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use rialto_control::join::{self, Vacancy};
-use rialto_control::members;
 use rialto_control::state::command::{Action, RedeemToken};
 use rialto_control::state::trust::Member;
+use rialto_operations::members;
 use rialto_rest::secret::TokenSecret;
 use rialto_rest::server::ApiResult;
 use rialto_types::error::{Code, Problem};

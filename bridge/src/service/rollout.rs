@@ -1,4 +1,4 @@
-//! Drives rollouts on the leader and serves the rollout API. `control::rollout` makes the
+//! Drives rollouts on the leader and serves the rollout API. `operations::rollout` makes the
 //! decisions.
 
 use std::collections::BTreeMap;
@@ -6,11 +6,11 @@ use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use async_trait::async_trait;
-use rialto_control::rollout::{self, CanaryMetrics, NextAction, RolloutMonitor};
 use rialto_control::state::command::Action;
 use rialto_control::state::traffic::rollout::{ACTOR, RolloutRecord, RolloutTransition};
 use rialto_control::traffic::MetricsWindow;
 use rialto_insight::visibility::Visibility;
+use rialto_operations::rollout::{self, CanaryMetrics, NextAction, RolloutMonitor};
 use rialto_rest::server::{ApiResult, RolloutApi, WriteContext};
 use rialto_types::api::WriteResponse;
 use rialto_types::id::{Revision, ServiceName, Timestamp};

@@ -11,7 +11,7 @@ use rialto_control::rotation::RotationProgress;
 use rialto_control::state::command::Action;
 use rialto_control::state::rotation::{DomainCas, Reseal, RotationAction};
 use rialto_control::state::{State, trust};
-use rialto_control::upgrade;
+use rialto_operations::upgrade;
 use rialto_rest::server::{ApiResult, RotationApi, WriteContext};
 use rialto_types::api::rotation::{
     RotationPhase, RotationRequest, RotationStatus, RotationStep, SealKeyReplaced,

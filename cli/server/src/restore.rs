@@ -10,7 +10,7 @@ use rialto_bridge::recovery::{self, Credentials, RecoveryResult};
 use rialto_client::confirm::ConfirmOptions;
 use rialto_client::failure::CliError;
 use rialto_client::{machine, print};
-use rialto_control::upgrade::NO_DOWNGRADE_WARNING;
+use rialto_operations::upgrade::NO_DOWNGRADE_WARNING;
 use rialto_rest::secret::TokenSecret;
 use rialto_types::api::backup::Backup;
 use rialto_types::id::Revision;

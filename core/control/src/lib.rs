@@ -5,27 +5,21 @@
 //!               (the same on       |                      and the problems found
 //!                every node)       +--> documents, history
 //!
-//!  control streams, reports of nodes, time ---> liveness ---> status, convergence ---> members
+//!  control streams, reports of nodes, time ---> liveness ---> status, convergence
 //!  state, liveness ---> join (may an agent take over), rotation (may a CA rotation advance)
-//!  gateways' reports ---> traffic ---> rollout (wait, advance, roll back)
+//!  gateways' reports ---> traffic (five minutes of metrics)
 //!  state, user ---> rbac (what they may read and change)
 //!  agent's statements, state, liveness ---> statement_sync (what to propose, statuses to send)
-//!  exports, Kubernetes objects, probes ---> network_policy (what agents write, what is closed)
-//!  stored format, formats of the nodes ---> upgrade (which commands may be proposed)
 //! ```
 //!
 //! Invariants: the same commands give the same state everywhere. A rejected command returns a
 //! reason and changes nothing. `compile` depends only on the state, not on its history.
 
 pub mod compile;
-pub mod import_expiry;
 pub mod join;
 pub mod limits;
 pub mod liveness;
-pub mod members;
-pub mod network_policy;
 pub mod rbac;
-pub mod rollout;
 pub mod rotation;
 pub mod saturate;
 mod size;
@@ -33,7 +27,6 @@ pub mod state;
 pub mod statement_sync;
 pub mod status;
 pub mod traffic;
-pub mod upgrade;
 
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;

@@ -112,24 +112,12 @@ pub(crate) const POLICY_INTERSECTION_STEPS_MAX: usize = 50_000;
 /// Services whose last rollout is stored, at about a kilobyte each. The one that ended first is
 /// evicted.
 pub(crate) const ROLLOUTS_MAX: usize = 1_024;
-/// The time after a step during which gateways receive it and still report traffic of the previous
-/// step.
-pub(crate) const ROLLOUT_SETTLE_TIME: Duration = Duration::from_secs(4);
 /// How much longer than `every` a step may wait for its guards by default: enough for 100 requests
 /// at 1 % of five requests a second.
 pub(crate) const ROLLOUT_OVERTIME_DEFAULT: Duration = Duration::from_secs(3_600);
 /// How long a rollout waits for a stated route that was deleted. A sync that replaces an object
 /// creates it again within seconds.
 pub(crate) const ROLLOUT_ROUTE_GRACE: Duration = Duration::from_secs(30);
-/// A request without response headers for so long counts as failed for the guards. Few callers
-/// wait longer, and long polls are allowed for by comparing with the other backends.
-pub(crate) const ROLLOUT_RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
-/// The standard errors by which a rate must exceed that of the other backends to be significant.
-/// Guards are evaluated every two seconds, so the usual two or three would roll back healthy
-/// backends.
-pub(crate) const ROLLOUT_SIGNIFICANCE: f64 = 3.5;
-/// The share of 4xx responses that is taken as normal when no other backend got any requests.
-pub(crate) const ROLLOUT_CLIENT_ERRORS_ASSUMED: f64 = 0.5;
 
 // browser sessions
 
@@ -161,8 +149,6 @@ pub(crate) const FINDINGS_MAX: usize = 64;
 pub(crate) const DIRECT_ACCESS_RESULT_AGE_MAX: Duration = Duration::from_secs(90);
 /// How long such a report counts. An agent repeats it after every lease.
 pub(crate) const DIRECT_ACCESS_REPORT_AGE_MAX: Duration = Duration::from_secs(30);
-/// Addresses of one service that are probed, on different nodes if possible.
-pub(crate) const DIRECT_ACCESS_PROBES_MAX: usize = 4;
 
 // traffic metrics
 
@@ -204,13 +190,6 @@ pub(crate) const NAMES_SHOWN_MAX: usize = 5;
 
 // checks
 
-/// Entries behind the leader above which `check` warns: the node's readers notice.
-pub(crate) const LAG_WARNING_ENTRIES: u64 = 100;
-/// A node that is behind and applies nothing for this long is stalled. Elections and reconnections
-/// take a few seconds.
-pub(crate) const MEMBER_STALL_TIME: Duration = Duration::from_secs(15);
-/// How often nodes hash their state during continuous writes. Each hash encodes the whole state.
-pub(crate) const STATE_HASH_INTERVAL: Duration = Duration::from_secs(60);
 /// After a restore, how long the lost nodes are told to stop if they come back.
 pub(crate) const DISMISSAL_TIME_MAX: Duration = Duration::from_secs(30 * 24 * 3600);
 /// How long `check` reports a duplicate agent after it was rejected; a running duplicate retries

@@ -16,7 +16,8 @@ const WORLD: &[&str] = &[
 
 type Names = &'static [&'static str];
 
-const CORE: &[&str] = &["core/transport", "core/routing", "core/control", "core/insight"];
+const CORE: &[&str] =
+    &["core/transport", "core/routing", "core/control", "core/operations", "core/insight"];
 /// What gateways and DNS proxies are built on: neither the replicated state nor the REST API.
 const DATA_PLANE: &[&str] = &["core/transport", "core/routing", "api/wire"];
 const SERVERS: &[&str] =
@@ -41,6 +42,7 @@ const PACKAGES: &[(&str, &[Names], Names)] = &[
     ("core/transport", &[], WORLD),
     ("core/routing", &[&["core/transport"]], WORLD),
     ("core/control", &[&["core/transport", "core/routing"]], WORLD),
+    ("core/operations", &[&["core/transport", "core/routing", "core/control"]], WORLD),
     ("core/insight", &[CORE], WORLD),
     ("api/wire", &[], &["raft", "quinn", "hickory", "kube"]),
     ("api/rest", &[APIS], &["raft", "quinn", "hickory", "kube"]),
@@ -80,7 +82,7 @@ const PACKAGES: &[(&str, &[Names], Names)] = &[
     ("agent/discovery", &[&["api/wire"]], &["raft", "quinn", "kube"]),
     (
         "agent",
-        &[DATA_PLANE, &["core/control", "agent/apis", "agent/discovery"]],
+        &[DATA_PLANE, &["core/control", "core/operations", "agent/apis", "agent/discovery"]],
         &["raft", "quinn", "hickory-server"],
     ),
     ("bridge", &[CORE, APIS], &["kube", "quinn", "hickory"]),

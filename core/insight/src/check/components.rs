@@ -1,6 +1,6 @@
 //! Health checks of control plane nodes, clusters, gateways and DNS proxies.
 
-use rialto_control::members;
+use rialto_operations::members;
 use rialto_types::api::upgrade::Upgrade;
 use rialto_types::api::{ClusterSummary, FederationStatus, MemberRole};
 use rialto_types::error::Code;

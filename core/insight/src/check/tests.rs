@@ -384,7 +384,7 @@ fn one_lost_node_and_one_that_is_behind_are_each_reported_once() {
         "id": "bridge-3", "address": "", "role": "follower", "state": "Connected", "lag": 900,
     });
     status.members.push(serde_json::from_value(behind).expect("a member"));
-    status.warnings.push(rialto_control::members::no_response_warning(&status.members[1].id));
+    status.warnings.push(rialto_operations::members::no_response_warning(&status.members[1].id));
     let report = render(&components::check_control_plane(&status));
     assert_eq!(report.matches("bridge-2").count(), 1, "{report}");
     assert!(report.contains("bridge-3 is 900 entries behind; the quorum needs it"), "{report}");

@@ -2,12 +2,12 @@
 
 use std::time::{Duration, Instant};
 
+use rialto_control::state::traffic::rollout::RolloutRecord;
+use rialto_control::traffic::{FlowSelector, MetricsWindow, WindowCursor};
 use rialto_types::id::{Revision, ServiceName, Timestamp};
 use rialto_types::traffic::{Histogram, Rates, ReportingGap, TrafficCounts};
 
 use crate::limits;
-use crate::state::traffic::rollout::RolloutRecord;
-use crate::traffic::{FlowSelector, MetricsWindow, WindowCursor};
 
 /// What one control plane node has counted for a rollout. It is not replicated: a node that
 /// restarts counts from what the other nodes' windows still have.

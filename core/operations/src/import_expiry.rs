@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
+use rialto_control::liveness::LivenessReport;
 use rialto_types::id::ClusterName;
 use rialto_types::resource::cluster::ContactState;
 
 use crate::limits;
-use crate::liveness::LivenessReport;
 
 /// Tells the leader whose imports may expire. A cluster that could not report its use of them keeps
 /// them, until all its components have been back for one lease.

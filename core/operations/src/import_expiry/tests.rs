@@ -1,13 +1,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use rialto_control::compile::compile;
+use rialto_control::liveness::{LivenessTracker, SubscriberKey};
+use rialto_control::testing::session::StateFixture;
 use rialto_routing::imports::{serving_clusters, standing_clusters};
 use rialto_types::snapshot::Snapshot;
 
 use super::*;
-use crate::compile::compile;
-use crate::liveness::{LivenessTracker, SubscriberKey};
-use crate::testing::session::StateFixture;
 
 fn names<'a>(clusters: impl IntoIterator<Item = &'a ClusterName>) -> String {
     let sorted: BTreeSet<&str> = clusters.into_iter().map(ClusterName::as_str).collect();

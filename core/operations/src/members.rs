@@ -2,13 +2,13 @@
 
 use std::net::SocketAddr;
 
+use rialto_control::state::trust::Member;
 use rialto_types::api::{MemberFaultKind, MemberRole, MemberStatus};
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::InstanceId;
 use rialto_types::resource::cluster::ContactState;
 
 use crate::limits;
-use crate::state::trust::Member;
 
 mod monitor;
 

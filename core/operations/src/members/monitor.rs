@@ -4,13 +4,13 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
+use rialto_control::liveness::{self, MemberReport, StateHash};
+use rialto_control::saturate::millis;
+use rialto_control::state::trust::Member;
 use rialto_types::api::{MemberFault, MemberFaultKind, MemberRole, MemberStatus};
 use rialto_types::id::Timestamp;
 
 use crate::limits;
-use crate::liveness::{self, MemberReport, StateHash};
-use crate::saturate::millis;
-use crate::state::trust::Member;
 
 /// Whether every node hashes the state after a command that moved the state's clock like this. The
 /// clock is replicated, so all nodes choose the same commands.

@@ -1,11 +1,10 @@
 //! Limits what is stored while a downgrade must remain possible, and decides when an upgrade can
 //! finish.
 
+use rialto_control::state::{Action, State};
 use rialto_types::api::upgrade::{MemberFormat, Upgrade};
 use rialto_types::error::{Code, Problem};
 use rialto_types::format::Format;
-
-use crate::state::{Action, State};
 
 /// The warning of a command that finishes an upgrade as a side effect.
 pub const NO_DOWNGRADE_WARNING: &str =

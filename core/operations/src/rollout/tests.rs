@@ -1,14 +1,14 @@
 use std::collections::BTreeSet;
 use std::time::Instant;
 
+use rialto_control::testing::session::StateFixture;
+use rialto_control::traffic::{GatewayKey, MetricsStore, MetricsWindow, WindowSources};
 use rialto_routing::testing::transcript;
 use rialto_types::traffic::{
     Histogram, Rates, TrafficCounts, TrafficKey, TrafficRecord, TrafficReport,
 };
 
 use super::*;
-use crate::testing::session::StateFixture;
-use crate::traffic::{GatewayKey, MetricsStore, MetricsWindow, WindowSources};
 
 #[test]
 fn transcripts() {
@@ -81,8 +81,11 @@ impl Leader {
         match next_action(rollout, state.manual_change(service), &self.seen, self.session.now) {
             NextAction::Wait(why) => format!("waits: {why}"),
             NextAction::Propose(order) => {
-                let action =
-                    crate::state::Action::SteerRollout { parent: service.clone(), began, order };
+                let action = rialto_control::state::Action::SteerRollout {
+                    parent: service.clone(),
+                    began,
+                    order,
+                };
                 self.session.run(&format!("as rollout:{service}"));
                 let applied = self.session.apply(action);
                 self.session.run("as token:admin");
@@ -218,7 +221,11 @@ fn only_requests_to_the_new_backend_since_the_step_began_count() {
 
     let began = observed.session.state.rollout(&service()).expect("it began").began;
     let order = RolloutTransition::Step(2);
-    observed.session.apply(crate::state::Action::SteerRollout { parent: service(), began, order });
+    observed.session.apply(rialto_control::state::Action::SteerRollout {
+        parent: service(),
+        began,
+        order,
+    });
     let seen = observed.pass(6, &both);
     assert_eq!((requests(&seen), seen.baseline.requests), (Some(10), 200));
 

@@ -1,6 +1,7 @@
+use rialto_control::state::codec;
+use rialto_control::testing::session::StateFixture;
+
 use super::*;
-use crate::state::codec;
-use crate::testing::session::StateFixture;
 
 #[test]
 fn a_federation_of_this_release_has_nothing_to_finish() {

@@ -1,5 +1,6 @@
+use rialto_control::liveness::NodeDiagnostics;
+
 use super::*;
-use crate::liveness::NodeDiagnostics;
 
 #[test]
 fn the_node_that_the_others_outvote_is_diverged() {

@@ -13,12 +13,11 @@ mod monitor;
 
 use std::time::Duration;
 
+use rialto_control::state::State;
+use rialto_control::state::traffic::rollout::{RolloutRecord, RolloutTransition};
 use rialto_types::duration;
 use rialto_types::id::{ServiceName, Timestamp};
 use rialto_types::resource::rollout::{self, RolloutPhase};
-
-use crate::state::State;
-use crate::state::traffic::rollout::{RolloutRecord, RolloutTransition};
 
 pub use monitor::{CanaryMetrics, RolloutMonitor};
 
