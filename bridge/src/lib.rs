@@ -36,6 +36,7 @@ mod apis;
 mod audit;
 pub mod authority;
 mod blocking;
+mod callers;
 mod config;
 mod dismiss;
 mod group;

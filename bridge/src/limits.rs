@@ -310,3 +310,14 @@ pub(crate) const FLEET_OPEN_WAIT_MAX: Duration = Duration::from_secs(4);
 pub(crate) const HOSTS_FORGOTTEN_MAX: usize = 64;
 /// Different digests of CAs in one poll. Two show that not all machines have renewed.
 pub(crate) const FLEET_DIGESTS_MAX: usize = 2;
+
+/// How soon a new caller is stored, and so what a crash of the only node can lose.
+pub(crate) const CALLERS_STORE_INTERVAL: Duration = Duration::from_secs(30);
+/// How often the times of known callers are stored, and other nodes are asked for theirs.
+pub(crate) const CALLERS_REFRESH_INTERVAL: Duration = Duration::from_secs(3600);
+/// Callers in one message between nodes. With the longest names they fit a gRPC message.
+pub(crate) const CALLERS_PAGE: usize = 4_000;
+/// Pages of callers from one node: twice as many as it can have.
+pub(crate) const CALLERS_PAGES_MAX: usize = 50;
+/// Bytes of `callers.json`: 100,000 callers with the longest names.
+pub(crate) const CALLERS_FILE_BYTES_MAX: u64 = 128 * 1024 * 1024;

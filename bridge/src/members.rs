@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use futures::future::join_all;
 use rialto_control::liveness::{self, LivenessReport, MemberReport};
 use rialto_control::state::trust::Member;
+use rialto_insight::past_callers::PastCallers;
 use rialto_operations::members::{MemberMonitor, awaited_repair, no_response_warning};
 use rialto_types::api::MemberStatus;
 use rialto_types::api::upgrade::MemberFormat;
@@ -260,12 +261,25 @@ impl Members {
     pub(crate) async fn fetch_apis(&self, service: &ServiceName) -> Vec<ApisByCluster> {
         let reachable = self.others().into_iter().filter(|(member, _)| self.is_reachable(*member));
         let calls = reachable.map(async |(member, _)| {
-            let request = ObservedRequest { omit_report: true, api_of: service.to_string() };
+            let api_of = service.to_string();
+            let request = ObservedRequest { omit_report: true, api_of, callers_after: None };
             let reply = self.observe(member, request).await?;
             run_blocking(move || serde_json::from_slice::<ApisByCluster>(&reply.observed).ok())
                 .await
         });
         join_all(calls).await.into_iter().flatten().collect()
+    }
+
+    /// A page of the callers that a node remembers. Earlier releases have none.
+    pub(crate) async fn fetch_callers(
+        &self,
+        member: MemberId,
+        after: String,
+    ) -> Option<PastCallers> {
+        let callers_after = Some(after);
+        let request = ObservedRequest { omit_report: true, callers_after, ..Default::default() };
+        let reply = self.observe(member, request).await?;
+        run_blocking(move || serde_json::from_slice(&reply.observed).ok()).await
     }
 
     fn is_reachable(&self, member: MemberId) -> bool {

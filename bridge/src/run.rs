@@ -175,6 +175,7 @@ async fn serve(
     while rest_servers.join_next().await.is_some() {}
     node.raft.stop().await;
     audit.finish(&node.store).await;
+    services.finish().await;
     shutdown.grpc.cancel();
     while grpc.join_next().await.is_some() {}
     let failure = lock(&failure).take();

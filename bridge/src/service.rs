@@ -37,6 +37,7 @@ use tokio::sync::watch::Sender;
 use tokio::task::JoinSet;
 use tonic::service::Routes;
 
+use crate::callers::CallerStore;
 use crate::config::Config;
 use crate::limits;
 use crate::node::Node;
@@ -65,6 +66,7 @@ pub(crate) use certificates::issue_credentials;
 pub(crate) struct Services {
     node: Arc<Node>,
     subscribers: Arc<Subscribers>,
+    callers: Arc<CallerStore>,
     sessions: Arc<Sessions>,
     plans: Arc<PlanService>,
     rollouts: Arc<RolloutService>,
@@ -82,9 +84,11 @@ impl Services {
         let traffic = Arc::new(TrafficStore::new());
         let publisher = Publisher::new(node.store.clone());
         let subscribers = Arc::new(Subscribers::new(publisher, traffic.clone()));
-        let plans = Arc::new(PlanService::new(node.clone(), subscribers.clone()));
+        let callers = Arc::new(CallerStore::load(config));
+        let plans = Arc::new(PlanService::new(node.clone(), subscribers.clone(), callers.clone()));
         let rollouts = Arc::new(RolloutService::new(node.clone(), traffic.clone()));
-        let views = Arc::new(Views::new(node.clone(), traffic, problems.subscribe()));
+        let views =
+            Arc::new(Views::new(node.clone(), traffic, callers.clone(), problems.subscribe()));
         let diagnostics = Arc::new(DiagnosticsService {
             node: node.clone(),
             subscribers: subscribers.clone(),
@@ -93,7 +97,7 @@ impl Services {
             problems,
         });
         let sessions = Arc::new(Sessions::new(node.clone(), config.oidc.clone()));
-        Self { node, subscribers, sessions, plans, rollouts, diagnostics, views }
+        Self { node, subscribers, callers, sessions, plans, rollouts, diagnostics, views }
     }
 
     pub(crate) fn rest_backends(&self) -> Backends {
@@ -120,6 +124,7 @@ impl Services {
             suggest: Arc::new(SuggestService {
                 store: self.node.store.clone(),
                 traffic: self.subscribers.traffic.clone(),
+                callers: self.callers.clone(),
             }),
             views: self.views.clone(),
         }
@@ -139,7 +144,11 @@ impl Services {
         let join = JoinService { node: node.clone() };
         let join = JoinServer::new(join).max_decoding_message_size(limits::REST_BODY_BYTES_MAX);
         let control = ControlService { node: node.clone(), subscribers: subscribers.clone() };
-        let peers = MembersService { node: node.clone(), subscribers: subscribers.clone() };
+        let peers = MembersService {
+            node: node.clone(),
+            subscribers: subscribers.clone(),
+            callers: self.callers.clone(),
+        };
         Routes::new(server::RaftService::server(node.raft.clone(), identify, is_removed))
             .add_service(join)
             .add_service(
@@ -148,6 +157,11 @@ impl Services {
                     .max_encoding_message_size(max),
             )
             .add_service(MembersServer::new(peers).max_encoding_message_size(max))
+    }
+
+    /// Stores what must outlast the process.
+    pub(crate) async fn finish(&self) {
+        self.callers.store().await;
     }
 
     /// Does the services' background work until dropped.
@@ -161,6 +175,7 @@ impl Services {
             () = self.subscribers.traffic.run_poller(&self.node.members) => {}
             () = self.subscribers.quotas.run_allocator(&self.node) => {}
             () = self.views.track_health_levels() => {}
+            () = self.callers.run(&self.node.members) => {}
             () = self.rollouts.run() => {}
             () = silence::run(&self.node) => {}
             () = imports::expire_idle(&self.node) => {}

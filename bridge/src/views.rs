@@ -20,8 +20,8 @@ use rialto_control::state::State;
 use rialto_control::traffic::MetricsWindow;
 use rialto_insight::check::check_workloads;
 use rialto_insight::view::{
-    CallerHistory, Catalog, ClusterPageQuery, FederationView, LevelHistory, ViewLiveness,
-    ViewMetrics, add_checks, changes,
+    Catalog, ClusterPageQuery, FederationView, LevelHistory, ViewLiveness, ViewMetrics, add_checks,
+    changes,
 };
 use rialto_insight::visibility::Visibility;
 use rialto_rest::diff;
@@ -36,6 +36,7 @@ use rialto_wire::identity::now;
 use tokio::sync::watch;
 
 use crate::blocking::{Priority, run_blocking};
+use crate::callers::CallerStore;
 use crate::members::LivenessReports;
 use crate::mutex::lock;
 use crate::node::Node;
@@ -55,7 +56,7 @@ pub(crate) struct Views {
     scoped: ScopedFrames,
     catalog: Mutex<Arc<Catalog>>,
     level_history: Mutex<LevelHistory>,
-    caller_history: Mutex<CallerHistory>,
+    callers: Arc<CallerStore>,
 }
 
 /// The federation at one moment, and the views rendered from it.
@@ -122,6 +123,7 @@ impl Views {
     pub(crate) fn new(
         node: Arc<Node>,
         traffic: Arc<TrafficStore>,
+        callers: Arc<CallerStore>,
         problems: watch::Receiver<Vec<CheckOutcome>>,
     ) -> Self {
         Self {
@@ -132,7 +134,7 @@ impl Views {
             scoped: ScopedFrames::default(),
             catalog: Mutex::default(),
             level_history: Mutex::default(),
-            caller_history: Mutex::default(),
+            callers,
         }
     }
 
@@ -302,7 +304,7 @@ impl Views {
             members,
         };
         let catalog = self.catalog(state);
-        let refused = lock(&self.caller_history).observe(&window, &catalog, now());
+        let refused = self.callers.history().observe(&window, &catalog, now());
         let mut stats = ViewMetrics::new(Arc::new(window), &catalog);
         stats.refused = refused;
         let picture = FederationView::new(catalog, liveness, stats, now());

@@ -22,12 +22,14 @@ use super::imports::wait_until_served;
 use super::rotation::add_seal_key;
 use crate::authority::SealKey;
 use crate::blocking::run_blocking;
+use crate::callers::CallerStore;
 use crate::node::Node;
 
 #[derive(Debug)]
 pub(super) struct MembersService {
     pub(super) node: Arc<Node>,
     pub(super) subscribers: Arc<Subscribers>,
+    pub(super) callers: Arc<CallerStore>,
 }
 
 fn authenticate_member<T>(request: &Request<T>) -> Result<(), Status> {
@@ -52,13 +54,19 @@ impl Members for MembersService {
         request: Request<ObservedRequest>,
     ) -> Result<Response<ObservedReply>, Status> {
         authenticate_member(&request)?;
-        let ObservedRequest { omit_report, api_of } = request.into_inner();
+        let ObservedRequest { omit_report, api_of, callers_after } = request.into_inner();
         let observed = match (omit_report, api_of.parse::<ServiceName>()) {
             (true, Ok(service)) => {
                 let apis = self.node.liveness.apis.of_service(&service, Instant::now());
                 run_blocking(move || serde_json::to_vec(&apis).expect("text keys only")).await
             }
-            (true, Err(_)) => Vec::new(),
+            (true, Err(_)) => match callers_after {
+                Some(after) => {
+                    let callers = self.callers.clone();
+                    run_blocking(move || callers.encode_page(&after)).await
+                }
+                None => Vec::new(),
+            },
             (false, _) => {
                 let report = self.node.local_liveness();
                 run_blocking(move || serde_json::to_vec(&report).expect("text keys only")).await

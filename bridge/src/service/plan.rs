@@ -28,6 +28,7 @@ use tokio::sync::Semaphore;
 use super::control::Subscribers;
 use super::write::{add_warnings, fresh_issuer, hide_objects};
 use crate::blocking::run_blocking;
+use crate::callers::CallerStore;
 use crate::limits;
 use crate::node::Node;
 use crate::problem::unknown_cluster;
@@ -36,6 +37,7 @@ use crate::problem::unknown_cluster;
 pub(super) struct PlanService {
     node: Arc<Node>,
     subscribers: Arc<Subscribers>,
+    callers: Arc<CallerStore>,
     running: Arc<Semaphore>,
 }
 
@@ -106,9 +108,13 @@ impl PlanApi for PlanService {
 }
 
 impl PlanService {
-    pub(super) fn new(node: Arc<Node>, subscribers: Arc<Subscribers>) -> Self {
+    pub(super) fn new(
+        node: Arc<Node>,
+        subscribers: Arc<Subscribers>,
+        callers: Arc<CallerStore>,
+    ) -> Self {
         let running = Arc::new(Semaphore::new(limits::PLANS_CONCURRENT_MAX));
-        Self { node, subscribers, running }
+        Self { node, subscribers, callers, running }
     }
 
     /// Collects the live data of all nodes, and runs `work` on a blocking thread.
@@ -120,6 +126,7 @@ impl PlanService {
         let over = TrafficQuery { over, ..TrafficQuery::default() }.window()?;
         let permit = self.running.clone().acquire_owned().await.expect("it is never closed");
         let (node, subscribers) = (self.node.clone(), self.subscribers.clone());
+        let callers = self.callers.clone();
         let (gathered, traffic) =
             tokio::join!(node.gather_liveness(), subscribers.traffic.fetch_window(&node.store));
         run_blocking(move || {
@@ -128,8 +135,9 @@ impl PlanService {
             let state = &node.store.copy();
             let compilation = &subscribers.publisher.compile(state);
             let agents = &gathered.merged.agents;
+            let past_callers = &callers.past_callers();
             let observations =
-                Observations { agents, traffic: &traffic, over, now: Instant::now() };
+                Observations { agents, traffic: &traffic, past_callers, over, now: Instant::now() };
             let subscribers = &gathered.merged.subscribers;
             work(Live { node: &node, state, compilation, observations, subscribers })
         })

@@ -9,6 +9,7 @@ use rialto_types::api::suggest::{PolicySuggestion, SuggestionQuery};
 use rialto_types::id::ServiceName;
 
 use crate::blocking::run_blocking;
+use crate::callers::CallerStore;
 use crate::store::Store;
 use crate::traffic::TrafficStore;
 
@@ -16,6 +17,7 @@ use crate::traffic::TrafficStore;
 pub(super) struct SuggestService {
     pub(super) store: Store,
     pub(super) traffic: Arc<TrafficStore>,
+    pub(super) callers: Arc<CallerStore>,
 }
 
 #[async_trait]
@@ -26,7 +28,9 @@ impl SuggestApi for SuggestService {
         query: SuggestionQuery,
     ) -> ApiResult<PolicySuggestion> {
         let window = self.traffic.fetch_window(&self.store).await;
-        let state = self.store.copy();
-        run_blocking(move || suggest::policy(&state, &window, &service, &query)).await
+        let (state, callers) = (self.store.copy(), self.callers.clone());
+        let suggest =
+            move || suggest::policy(&state, (&window, &callers.past_callers()), &service, &query);
+        run_blocking(suggest).await
     }
 }

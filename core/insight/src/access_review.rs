@@ -33,6 +33,7 @@ use rialto_types::id::Namespace;
 use rialto_types::object::{Kind, Resource};
 use rialto_types::rbac::UserInfo;
 
+pub(crate) use calls::denied_today;
 pub use gains::gains;
 pub use history::matches_filter;
 

@@ -18,6 +18,7 @@ pub mod direct_access;
 mod limits;
 mod local_rules;
 pub mod origins;
+pub mod past_callers;
 pub mod plan;
 pub mod suggest;
 pub mod view;

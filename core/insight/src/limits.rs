@@ -103,10 +103,14 @@ pub(crate) const CHECK_NAMES_MAX: usize = 4;
 pub(crate) const UNGROUPED_PROBLEMS_MAX: usize = 8;
 
 /// How long a caller counts as served after its last served call, so that a daily job does too.
-pub(crate) const CALLER_MEMORY: Duration = Duration::from_secs(25 * 3600);
-/// Served callers that a node remembers, at about 200 bytes each, and those of one service.
+pub(crate) const CALLER_SERVED_TIME: Duration = Duration::from_secs(25 * 3600);
+/// How long suggestions and plans know of a caller, so that they know of a weekly job too.
+pub(crate) const CALLER_MEMORY: Duration = Duration::from_secs(30 * 24 * 3600);
+/// Served callers that a node remembers, at about 250 bytes each, and those of one service.
 pub(crate) const CALLERS_MAX: usize = 100_000;
 pub(crate) const CALLERS_PER_SERVICE_MAX: usize = 1_024;
+/// Backends that are remembered for one caller of a service: the last few versions.
+pub(crate) const CALLER_BACKENDS_MAX: usize = 4;
 /// How long after a service's last served call its removal needs attention. It may be intended.
 pub(crate) const CALLER_CUT_OFF_TIME: Duration = Duration::from_secs(15 * 60);
 /// Refusals in a row after which a served caller needs attention. One or two may be wrong requests.

@@ -178,21 +178,25 @@ impl Question<'_> {
                     unpredicted::settings(service, [&before.snapshot, &after.snapshot], rate);
                 found.for_each(|limitation| report.note(limitation, service));
             }
-            if traffic.calls(service).is_empty() {
+            // An outage changes no policy.
+            let is_change = self.lost.is_empty();
+            let is_idle = traffic.calls(service).is_empty();
+            if is_idle && (!is_change || traffic.idle(service).is_empty()) {
                 continue;
             }
             let of_service = Samples::new(service, before, after);
             budget.spend(of_service.ports.len() * of_service.for_routes.len())?;
+            if is_change {
+                let denials =
+                    access::new_denials(service, traffic, &of_service, before, after, budget);
+                report.add_denials(denials?);
+            }
+            if is_idle {
+                continue;
+            }
             report.note_samples(service, &of_service);
             if unpredicted::breaks_other_requests(service, &of_service, [before, after]) {
                 report.note(Limitation::OtherRequests, service);
-            }
-            // An outage changes no policy.
-            if self.lost.is_empty() {
-                let calls = traffic.calls(service);
-                let denials =
-                    access::new_denials(service, calls, &of_service, before, after, budget);
-                report.add_denials(denials?);
             }
             samples.insert(service, of_service);
         }

@@ -21,7 +21,9 @@ use rialto_types::resource::policy::{
 use rialto_types::resource::route::{RefGroup, RefKind};
 use rialto_types::traffic::{TrafficCounts, check_window};
 
+use crate::access_review::denied_today;
 use crate::limits;
+use crate::past_callers::{PastCaller, PastCallers};
 use crate::view::stats::involves;
 
 /// The refusals of calls that no policy has allowed.
@@ -36,12 +38,14 @@ const UNAUTHORIZED: [Code; 5] = [
 /// Suggests a policy for `service`. Fails rather than suggest one that allows nobody.
 pub fn policy(
     state: &State,
-    window: &MetricsWindow,
+    (window, past): (&MetricsWindow, &PastCallers),
     service: &ServiceName,
     query: &SuggestionQuery,
 ) -> Result<PolicySuggestion, Problem> {
     let over = check_window(query.over.unwrap_or(limits::TRAFFIC_WINDOW_MAX))?;
-    let (callers, has_overflow) = observe(window, &state.with_subsets(service), over);
+    let (mut callers, has_overflow) = observe(window, &state.with_subsets(service), over);
+    let past = Some(past).filter(|_| query.over.is_none());
+    callers.extend(past.map(|it| idle_callers(state, service, it, &callers)).unwrap_or_default());
     // An edge also calls services that are not exported.
     if !state.is_exported(service) && !callers.iter().any(|caller| caller.allowed) {
         return Err(Problem::new(Code::NotExported, format!("no cluster exports `{service}`"))
@@ -60,10 +64,15 @@ pub fn policy(
     if has_overflow {
         warnings.push("a gateway had more callers than it can report; some may be missing".into());
     }
+    if past.is_some_and(|past| past.of(service).len() >= limits::CALLERS_PER_SERVICE_MAX) {
+        let text = "has more callers than are remembered; those that were idle longest are missing";
+        warnings.push(format!("{service} {text}"));
+    }
     warnings.extend(existing_policy_warnings(state, service, &resource, mode));
     Ok(PolicySuggestion {
         policy: resource.to_document(None),
         observed_ms: millis(window.covered(over)),
+        remembered_since: past.and_then(|past| past.since),
         callers,
         gaps: window.gaps().to_vec(),
         warnings,
@@ -98,9 +107,37 @@ fn observe(
         let count = |code: &Code| counts.refused_by.get(code).copied().unwrap_or(0);
         let denied = UNAUTHORIZED.iter().map(count).fold(0, u64::saturating_add);
         let allowed = identity.is_some() && (denied == 0 || counts.requests > denied);
-        CandidateCaller { cluster, identity, calls: counts.requests, denied, allowed }
+        let (calls, last_served) = (counts.requests, None);
+        CandidateCaller { cluster, identity, calls, denied, allowed, last_served }
     });
     (callers.collect(), has_overflow)
+}
+
+/// The earlier callers that are not among `recent`. One whose access was revoked since then must
+/// not get it back, nor must a cluster that has left.
+fn idle_callers(
+    state: &State,
+    service: &ServiceName,
+    past: &PastCallers,
+    recent: &[CandidateCaller],
+) -> Vec<CandidateCaller> {
+    let mut seen: BTreeSet<_> = recent.iter().map(|it| (&it.cluster, &it.identity)).collect();
+    let names = state.with_subsets(service);
+    let mut idle: Vec<&PastCaller> = past.involving(&names).collect();
+    idle.sort_by_key(|caller| std::cmp::Reverse(caller.last_served));
+    idle.retain(|it| {
+        state.cluster(&it.cluster).is_some() && seen.insert((&it.cluster, &it.identity))
+    });
+    let denied = denied_today(state, service, idle.iter().map(|caller| caller.info()));
+    let callers = idle.into_iter().zip(denied).map(|(caller, is_denied)| CandidateCaller {
+        cluster: caller.cluster.clone(),
+        identity: caller.identity.clone(),
+        calls: 0,
+        denied: 0,
+        allowed: caller.identity.is_some() && !is_denied,
+        last_served: Some(caller.last_served),
+    });
+    callers.collect()
 }
 
 fn pattern(identity: &SpiffeId, query: &SuggestionQuery) -> Option<IdentityPattern> {
@@ -138,11 +175,15 @@ fn allow(service: &ServiceName, identities: Vec<IdentityPattern>, mode: AccessMo
 /// Why the policy does not allow a caller, or allows more than it may do today.
 fn left_out(caller: &CandidateCaller) -> Option<String> {
     let CandidateCaller { cluster, calls, denied, .. } = caller;
+    let seen = caller.last_served.map_or(format!("calls: {calls}"), |at| format!("last: {at}"));
     match &caller.identity {
         None => Some(format!(
-            "callers in {cluster} without an identity are left out (calls: {calls}); register \
-             them with their agent, or add `clusters: [{cluster}]` as another `from` entry"
+            "callers in {cluster} without an identity are left out ({seen}); register them with \
+             their agent, or add `clusters: [{cluster}]` as another `from` entry"
         )),
+        Some(identity) if !caller.allowed && caller.last_served.is_some() => {
+            Some(format!("{identity} is left out ({seen}), because today's policies deny it"))
+        }
         Some(identity) if !caller.allowed => {
             Some(format!("{identity} is left out, because all of its calls were denied"))
         }

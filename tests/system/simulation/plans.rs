@@ -208,6 +208,7 @@ impl World {
         let observations = Observations {
             agents: &self.control_plane.gather(self.time).0.agents,
             traffic: &self.metrics(traffic),
+            past_callers: &Default::default(),
             over: Duration::from_secs(30),
             now: self.time.instant(),
         };

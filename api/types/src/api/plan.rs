@@ -13,7 +13,7 @@ use crate::api::WriteOutcome;
 use crate::api::access_review::AccessGain;
 use crate::duration;
 use crate::error::Code;
-use crate::id::{ClusterName, Revision, ServiceName, SpiffeId};
+use crate::id::{ClusterName, Revision, ServiceName, SpiffeId, Timestamp};
 use crate::object::{Document, Key};
 use crate::traffic::ReportingGap;
 
@@ -180,6 +180,9 @@ pub struct ObservedCaller {
     pub identity: Option<SpiffeId>,
     /// All of its calls to the service.
     pub requests_per_second: f64,
+    /// For a caller that made no call in the window, when it was last served.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_served: Option<Timestamp>,
 }
 
 /// A caller that would lose access to a service.

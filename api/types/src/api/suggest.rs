@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::duration;
-use crate::id::{ClusterName, SpiffeId};
+use crate::id::{ClusterName, SpiffeId, Timestamp};
 use crate::object::Document;
 use crate::resource::policy::AccessMode;
 use crate::traffic::ReportingGap;
@@ -15,7 +15,7 @@ use crate::traffic::ReportingGap;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct SuggestionQuery {
-    /// How far to look back, 2s to 5m; 5m by default.
+    /// Only the callers of this period, 2s to 5m. By default, those of the last 30 days.
     #[serde(skip_serializing_if = "Option::is_none", with = "duration::option")]
     #[schemars(with = "Option<duration::ShortWindow>")]
     pub over: Option<Duration>,
@@ -34,6 +34,9 @@ pub struct PolicySuggestion {
     /// The period that the reports of every gateway cover. It is shorter than requested after a
     /// restart.
     pub observed_ms: u64,
+    /// The start of the period from which earlier callers are included. Absent with `over`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub remembered_since: Option<Timestamp>,
     /// Every caller that was seen, including those that the policy leaves out.
     pub callers: Vec<CandidateCaller>,
     /// Components that did not report; their callers may be missing.
@@ -56,4 +59,7 @@ pub struct CandidateCaller {
     pub denied: u64,
     /// Whether the suggested policy allows the caller.
     pub allowed: bool,
+    /// For a caller that made no call in the last minutes, when it was last served.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_served: Option<Timestamp>,
 }

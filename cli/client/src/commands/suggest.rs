@@ -17,10 +17,10 @@ pub enum SuggestCommand {
     Policy(Arguments),
 }
 
-/// Print an AccessPolicy that allows only the recent callers of a service
+/// Print an AccessPolicy that allows only the known callers of a service
 ///
-/// Nothing is applied. The policy is in audit mode, because a caller that was idle in the last
-/// minutes is missing from it: apply it, watch what it would deny, and then enforce it.
+/// Nothing is applied. The control plane remembers callers for 30 days. The policy is in audit
+/// mode, because rarer ones are missing from it: apply it, watch what it would deny, and then enforce it.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -30,9 +30,9 @@ pub struct Arguments {
     /// The service that clients call, or one version of it
     #[arg(value_name = "NAMESPACE/SERVICE")]
     service: ServiceName,
-    /// How far to look back; at most 5m
-    #[arg(long, value_name = "DURATION", default_value = "5m", value_parser = duration::parse)]
-    over: Duration,
+    /// Only the callers of this period, at most 5m [default: those of the last 30 days]
+    #[arg(long, value_name = "DURATION", value_parser = duration::parse)]
+    over: Option<Duration>,
     /// Allow each caller's service account in every cluster, not only where it was seen
     #[arg(long)]
     any_cluster: bool,
@@ -47,7 +47,7 @@ pub(super) async fn run(command: SuggestCommand) -> Result<Exit, CliError> {
     let SuggestCommand::Policy(Arguments { service, over, any_cluster, enforce, api }) = command;
     let (client, printer) = api.client_and_printer()?;
     let mode = if enforce { AccessMode::Enforce } else { AccessMode::Audit };
-    let query = SuggestionQuery { over: Some(over), mode: Some(mode), any_cluster };
+    let query = SuggestionQuery { over, mode: Some(mode), any_cluster };
     let suggestion = client.suggest_policy(&service, &query).await?;
     if printer.format == OutputFormat::Json {
         printer.write(&print::json(&suggestion))?;
@@ -62,12 +62,19 @@ pub(super) async fn run(command: SuggestCommand) -> Result<Exit, CliError> {
 
 fn comments(service: &ServiceName, suggestion: &PolicySuggestion, mode: AccessMode) -> String {
     let observed = duration::format(Duration::from_secs(suggestion.observed_ms / 1_000));
-    let mut lines = vec![format!("Allows the callers of {service} in the last {observed}:")];
+    let period = match suggestion.remembered_since {
+        Some(since) => format!("since {since}"),
+        None => format!("in the last {observed}"),
+    };
+    let mut lines = vec![format!("Allows the callers of {service} {period}:")];
     for caller in suggestion.callers.iter().filter(|caller| caller.allowed) {
-        let calls = caller.calls;
-        lines.extend(caller.identity.as_ref().map(|it| format!("  {it} (calls: {calls})")));
+        let seen = match caller.last_served {
+            Some(at) => format!("last: {at}"),
+            None => format!("calls: {} in {observed}", caller.calls),
+        };
+        lines.extend(caller.identity.as_ref().map(|it| format!("  {it} ({seen})")));
     }
-    lines.push("Callers that were idle in that time, such as nightly jobs, are missing.".into());
+    lines.push("Callers that made no call in that time are missing.".into());
     lines.extend(suggestion.warnings.iter().map(|warning| format!("Warning: {warning}")));
     if !mode.is_enforced() {
         lines.push("In audit mode it denies nothing. To enforce it, remove `mode: Audit`.".into());

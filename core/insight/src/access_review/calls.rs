@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use rialto_control::state::State;
 use rialto_control::traffic::MetricsWindow;
 use rialto_routing::authorize::CallerInfo;
 use rialto_types::api::access_review::{CallAccess, CallRule, ObservedCaller, WhoCanCall};
@@ -127,6 +128,20 @@ impl Reviewer<'_> {
         let rest = CompiledSource { namespaces: None, ..source.clone() };
         format!("{text}, {}", describe_source(&rest))
     }
+}
+
+/// Says for each caller whether today's policies deny it every call through a gateway.
+pub(crate) fn denied_today(
+    state: &State,
+    service: &ServiceName,
+    callers: impl Iterator<Item = CallerInfo>,
+) -> Vec<bool> {
+    let mut samples = CallSamples::new(state, service);
+    let is_denied = |caller: CallerInfo| {
+        // A caller that could not be checked must not gain access.
+        samples.access_at_gateways(&[caller]).access == CallAccess::Denied || samples.is_exhausted()
+    };
+    callers.map(is_denied).collect()
 }
 
 fn summarize(samples: &mut CallSamples<'_>, rules: &[CallRule]) -> String {

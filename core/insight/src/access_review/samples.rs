@@ -204,7 +204,7 @@ impl<'a> CallSamples<'a> {
         }
     }
 
-    fn access_at_gateways(&mut self, callers: &[CallerInfo]) -> AccessCell {
+    pub(super) fn access_at_gateways(&mut self, callers: &[CallerInfo]) -> AccessCell {
         let Self { rules, examples, checks_left } = self;
         let Examples { methods, paths, has_opaque_port, .. } = &*examples;
         let (service, rules) = (rules.service, &*rules);

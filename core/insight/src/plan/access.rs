@@ -9,7 +9,7 @@ use rialto_types::id::ServiceName;
 use rialto_types::snapshot::FallbackEntry;
 
 use super::budget::{DecisionBudget, Exhausted};
-use super::observed::Calls;
+use super::observed::ObservedTraffic;
 use super::samples::{SamplePort, Samples};
 use super::scenario::Scenario;
 
@@ -22,7 +22,7 @@ struct PortBackends<'a> {
 
 pub(super) fn new_denials(
     service: &ServiceName,
-    calls: &[Calls],
+    traffic: &ObservedTraffic,
     samples: &Samples,
     before: &Scenario<'_>,
     after: &Scenario<'_>,
@@ -40,7 +40,9 @@ pub(super) fn new_denials(
     let cost = |it: &PortBackends<'_>| it.requests.len() * (it.before.len() + it.after.len());
     let cost: usize = ports.iter().map(cost).sum();
     let mut denials = Vec::new();
-    for Calls { caller, per_second, .. } in calls {
+    let active = traffic.calls(service).iter().map(|it| (&it.caller, it.per_second, None));
+    let idle = traffic.idle(service).iter().map(|(caller, at)| (caller, 0.0, Some(*at)));
+    for (caller, requests_per_second, last_served) in active.chain(idle) {
         budget.spend(cost)?;
         if !after.has_callers_in(&caller.cluster) {
             continue;
@@ -53,7 +55,8 @@ pub(super) fn new_denials(
         let caller = ObservedCaller {
             cluster: caller.cluster.clone(),
             identity: caller.identity.clone(),
-            requests_per_second: *per_second,
+            requests_per_second,
+            last_served,
         };
         denials.push(DeniedCaller { service: service.clone(), caller, extent, reason });
     }

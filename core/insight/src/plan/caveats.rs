@@ -29,6 +29,7 @@ pub(super) enum Limitation {
     IdleConnections,
     IdleCallers,
     NoTraffic,
+    OnlyIdleCallers,
     Headless,
     NamedEndpoints,
     Conditions,
@@ -65,7 +66,9 @@ impl Limitation {
             | Self::OtherRequests
             | Self::Spillover
             | Self::ForbiddenRelay => CaveatKind::Incomplete,
-            Self::IdleConnections | Self::NoTraffic | Self::Headless => CaveatKind::NoTraffic,
+            Self::IdleConnections | Self::NoTraffic | Self::OnlyIdleCallers | Self::Headless => {
+                CaveatKind::NoTraffic
+            }
             Self::IdleCallers
             | Self::NamedEndpoints
             | Self::Deviation
@@ -118,9 +121,12 @@ impl Limitation {
                 "Access narrows, which also closes idle connections; those are not observed for"
             }
             Self::IdleCallers => {
-                "Access narrows, and callers that made no call in the window are not known, for"
+                "Access narrows, and callers that the control plane has not seen are not known, for"
             }
             Self::NoTraffic => "No traffic was observed, so no caller is known, for",
+            Self::OnlyIdleCallers => {
+                "No traffic was observed, so only the access of earlier callers is checked, for"
+            }
             Self::Headless => "Calls to headless services bypass the gateways and are not observed",
             Self::NamedEndpoints => {
                 "Calls to named endpoints stay with their endpoint, but are shown as balanced, for"

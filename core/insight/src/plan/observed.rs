@@ -7,15 +7,18 @@ use rialto_control::liveness::AgentReport;
 use rialto_control::state::State;
 use rialto_control::traffic::MetricsWindow;
 use rialto_routing::authorize::CallerInfo;
-use rialto_types::id::{ClusterName, ServiceName, SpiffeId};
+use rialto_types::id::{ClusterName, ServiceName, SpiffeId, Timestamp};
 use rialto_types::report::HealthSummary;
 use rialto_types::resource::cluster::ContactState;
+
+use crate::past_callers::PastCallers;
 
 /// The live data on which a prediction is based.
 #[derive(Debug, Clone, Copy)]
 pub struct Observations<'a> {
     pub agents: &'a [AgentReport],
     pub traffic: &'a MetricsWindow,
+    pub past_callers: &'a PastCallers,
     /// The window over which rates are averaged.
     pub over: Duration,
     pub now: Instant,
@@ -33,10 +36,14 @@ pub(super) struct Calls {
     pub(super) served: BTreeMap<(ServiceName, ClusterName), f64>,
 }
 
+/// A caller that made no call in the window, and when it was last served.
+pub(super) type IdleCaller = (CallerInfo, Timestamp);
+
 #[derive(Debug)]
 pub(super) struct ObservedTraffic {
     /// By the service dialled, sorted by the caller's cluster.
     calls: BTreeMap<ServiceName, Vec<Calls>>,
+    idle: BTreeMap<ServiceName, Vec<IdleCaller>>,
     /// Whether some traffic is missing, or was reported without its service.
     pub(super) has_gaps: bool,
 }
@@ -78,7 +85,20 @@ impl ObservedTraffic {
             let served = rates.requests_per_second - rates.refused_per_second;
             calls.served.extend(destination.map(|destination| (destination, served)));
         }
-        Self { calls: by_service, has_gaps }
+        let idle = services.iter().map(|service| {
+            let calls = by_service.get(service).into_iter().flatten();
+            let active: BTreeSet<_> =
+                calls.map(|it| (&it.caller.cluster, &it.caller.identity)).collect();
+            let past = observations.past_callers.of(service).iter();
+            let idle = past.filter(|it| !active.contains(&(&it.cluster, &it.identity)));
+            (service.clone(), idle.map(|it| (it.info(), it.last_served)).collect())
+        });
+        let idle = idle.collect();
+        Self { calls: by_service, idle, has_gaps }
+    }
+
+    pub(super) fn idle(&self, service: &ServiceName) -> &[IdleCaller] {
+        self.idle.get(service).map_or(&[], Vec::as_slice)
     }
 
     pub(super) fn calls(&self, service: &ServiceName) -> &[Calls] {
@@ -87,11 +107,15 @@ impl ObservedTraffic {
 
     /// The calls of edge gateways to one service; `None` if there are none.
     pub(super) fn of_edges(&self, service: &ServiceName) -> Option<Self> {
-        let is_edge =
-            |it: &&Calls| it.caller.identity.as_ref().is_some_and(SpiffeId::is_edge_caller);
-        let calls: Vec<Calls> = self.calls(service).iter().filter(is_edge).cloned().collect();
-        let has_gaps = self.has_gaps;
-        (!calls.is_empty()).then(|| Self { calls: [(service.clone(), calls)].into(), has_gaps })
+        let is_edge = |it: &CallerInfo| it.identity.as_ref().is_some_and(SpiffeId::is_edge_caller);
+        let calls = self.calls(service).iter().filter(|it| is_edge(&it.caller));
+        let calls: Vec<Calls> = calls.cloned().collect();
+        let idle: Vec<_> = self.idle(service).iter().filter(|it| is_edge(&it.0)).cloned().collect();
+        (!calls.is_empty() || !idle.is_empty()).then(|| Self {
+            calls: [(service.clone(), calls)].into(),
+            idle: [(service.clone(), idle)].into(),
+            has_gaps: self.has_gaps,
+        })
     }
 
     pub(super) fn call_count(&self, services: &BTreeSet<ServiceName>) -> u64 {

@@ -109,8 +109,14 @@ impl<'a> Report<'a> {
         }
         for service in group {
             let callers = callers.remove(service).unwrap_or_default();
-            if callers.is_empty() {
-                self.note(Limitation::NoTraffic, service);
+            let idle = traffic.idle(service).iter();
+            let idle: Vec<_> = idle
+                .filter(|(it, _)| !callers.contains_key(&(&it.cluster, &it.identity)))
+                .collect();
+            match (callers.is_empty(), idle.is_empty()) {
+                (true, true) => self.note(Limitation::NoTraffic, service),
+                (true, false) => self.note(Limitation::OnlyIdleCallers, service),
+                (false, _) => {}
             }
             let left = self.after.hosts(service);
             let is_stranded = !self.before.hosts(service).is_subset(&left)
@@ -118,12 +124,16 @@ impl<'a> Report<'a> {
             if !is_stranded || !self.readable.contains(service) {
                 continue;
             }
-            let remaining = callers.into_iter().filter(|(it, _)| self.after.has_callers_in(it.0));
-            let callers = remaining.map(|((cluster, identity), rate)| ObservedCaller {
-                cluster: cluster.clone(),
-                identity: identity.clone(),
-                requests_per_second: to_thousandths(rate),
-            });
+            let active = callers.into_iter().map(|(caller, rate)| (caller, rate, None));
+            let idle = idle.iter().map(|(it, at)| ((&it.cluster, &it.identity), 0.0, Some(*at)));
+            let remaining = active.chain(idle).filter(|(it, ..)| self.after.has_callers_in(it.0));
+            let callers =
+                remaining.map(|((cluster, identity), rate, last_served)| ObservedCaller {
+                    cluster: cluster.clone(),
+                    identity: identity.clone(),
+                    requests_per_second: to_thousandths(rate),
+                    last_served,
+                });
             let mut callers: Vec<ObservedCaller> = callers.collect();
             sort_descending(&mut callers, |caller| caller.requests_per_second);
             let what = format!("callers of {service}");

@@ -74,6 +74,36 @@ fn ignores_calls_before_the_window() {
     assert!(suggest(&[], &calls, &query).starts_with("RIA6001: no gateway has reported"));
 }
 
+#[test]
+fn allows_a_nightly_job_but_no_earlier_caller_that_has_lost_its_access() {
+    let earlier = |cluster: &str, account: &str, backends: &[&str]| PastCaller {
+        cluster: cluster.parse().expect("a name"),
+        identity: format!("spiffe://{cluster}.rialto/ns/books/sa/{account}").parse().ok(),
+        last_served: rialto_types::id::Timestamp::from_unix_ms(1_000),
+        backends: backends.iter().map(|it| it.parse().expect("a service")).collect(),
+    };
+    let direct = [("east", "nightly"), ("east", "revoked"), ("gone", "job"), ("east", "banned")];
+    let services = [
+        ("books/reviews", direct.map(|it| earlier(it.0, it.1, &[])).to_vec()),
+        ("books/front", vec![earlier("east", "routed", &["books/reviews"])]),
+        ("books/ratings", vec![earlier("east", "unrelated", &[])]),
+    ];
+    let services = services.map(|(name, callers)| (name.parse().expect("a service"), callers));
+    let past = PastCallers { since: None, services: services.into() };
+    let deny = [r#"put AccessPolicy books/deny {"targetRefs": [@reviews], "action": "DENY",
+        "rules": [{"from": [{"identities": ["spiffe://*/ns/books/sa/revoked"]}]}]}"#
+        .to_owned()];
+    let calls = [call("reviews", "reviews", Some("banned"), 1, 1)];
+    expect![[r#"
+        AccessPolicy books/reviews-observed from 2000 ms
+        {"action":"ALLOW","mode":"Audit","rules":[{"from":[{"identities":["spiffe://east.rialto/ns/books/sa/nightly","spiffe://east.rialto/ns/books/sa/routed"]}]}],"targetRefs":[{"group":"multicluster.x-k8s.io","kind":"ServiceImport","name":"reviews"}]}
+        spiffe://east.rialto/ns/books/sa/banned is left out, because all of its calls were denied
+        spiffe://east.rialto/ns/books/sa/revoked is left out (last: 1970-01-01T00:00:01.000Z), because today's policies deny it
+        gateway g1 of west has not reported its traffic"#]].assert_eq(&suggest_with(&deny, (&calls, &past), &SuggestionQuery::default()));
+    let query = SuggestionQuery { over: Some(Duration::from_secs(60)), ..Default::default() };
+    assert!(suggest_with(&deny, (&calls, &past), &query).contains("would allow nobody"));
+}
+
 fn call(to: &str, backend: &str, account: Option<&str>, calls: u64, denied: u64) -> TrafficRecord {
     let service = |name| format!("books/{name}").parse().expect("a service");
     let caller = account.map(|name| format!("spiffe://east.rialto/ns/books/sa/{name}"));
@@ -93,9 +123,17 @@ fn call(to: &str, backend: &str, account: Option<&str>, calls: u64, denied: u64)
     TrafficRecord { key, counts }
 }
 
+fn suggest(commands: &[String], calls: &[TrafficRecord], query: &SuggestionQuery) -> String {
+    suggest_with(commands, (calls, &PastCallers::default()), query)
+}
+
 /// Suggests a policy for `books/reviews`, three seconds after the gateway of `east` reported
 /// `calls`. The gateway of `west` never reports.
-fn suggest(commands: &[String], calls: &[TrafficRecord], query: &SuggestionQuery) -> String {
+fn suggest_with(
+    commands: &[String],
+    (calls, past): (&[TrafficRecord], &PastCallers),
+    query: &SuggestionQuery,
+) -> String {
     let mut fixture = StateFixture::default();
     fixture.run("bootstrap 1 demo");
     fixture.run("put Cluster east {}");
@@ -118,7 +156,7 @@ fn suggest(commands: &[String], calls: &[TrafficRecord], query: &SuggestionQuery
     let sources = WindowSources { stores: &[&store], expected, unreachable: Vec::new() };
     let window = MetricsWindow::merge(&sources, start + Duration::from_secs(5));
     let service = "books/reviews".parse().expect("a service");
-    match policy(&fixture.state, &window, &service, query) {
+    match policy(&fixture.state, (&window, past), &service, query) {
         Ok(PolicySuggestion { policy, observed_ms, warnings, .. }) => {
             policy.clone().into_resource().expect("a valid policy");
             let (name, warnings) = (policy.subject(), warnings.join("\n"));

@@ -1,7 +1,8 @@
-//! Finds the callers that a service has served and that are now refused. A caller that was always
-//! refused shows only that a policy works.
+//! Remembers the callers that each service has served, and finds those that are now refused. A
+//! caller that was always refused shows only that a policy works.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound;
 use std::time::Duration;
 
 use rialto_control::saturate::millis;
@@ -14,13 +15,15 @@ use rialto_types::traffic::TrafficCounts;
 use super::catalog::CatalogService;
 use super::{Catalog, text};
 use crate::limits;
+use crate::past_callers::{PastCaller, PastCallers};
 
 /// The callers that each service has served, as one control plane node has observed them.
 #[derive(Debug, Clone, Default)]
 pub struct CallerHistory {
     cursor: WindowCursor,
     services: BTreeMap<ServiceName, BTreeMap<Caller, CallerRecord>>,
-    caller_count: usize,
+    /// When observation began, or when the memory ends.
+    since: Option<Timestamp>,
 }
 
 type Caller = (ClusterName, Option<SpiffeId>);
@@ -28,6 +31,8 @@ type Caller = (ClusterName, Option<SpiffeId>);
 #[derive(Debug, Clone, Default)]
 struct CallerRecord {
     last_served: Timestamp,
+    /// The other services that its calls were routed to, the most recent last.
+    backends: Vec<ServiceName>,
     /// The end of the last report in which most of its calls were admitted.
     last_admitted: Timestamp,
     /// The refusals since then.
@@ -51,6 +56,7 @@ struct ReportedCalls {
     failed: u64,
     refused: u64,
     code: Option<Code>,
+    backends: Vec<ServiceName>,
 }
 
 impl CallerHistory {
@@ -75,17 +81,12 @@ impl CallerHistory {
             }
             let Some(service) = flow.service else { return };
             let caller = (flow.from.clone(), flow.caller.cloned());
-            report.entry((service.clone(), caller)).or_default().add(&counts);
+            let calls = report.entry((service.clone(), caller)).or_default();
+            calls.add(&counts, flow.backend.filter(|backend| *backend != service));
         });
         self.record(report, report_end);
         self.cursor = cursor;
-        self.services.retain(|service, callers| {
-            let exists = catalog.services.contains_key(service);
-            let memory = if exists { limits::CALLER_MEMORY } else { limits::CALLER_CUT_OFF_TIME };
-            callers.retain(|_, record| record.last_served.age(now) < memory);
-            !callers.is_empty()
-        });
-        self.caller_count = self.services.values().map(BTreeMap::len).sum();
+        self.forget(catalog, now);
         let problems = self.services.iter().filter_map(|(name, callers)| {
             let problem = refused(callers, now)
                 .or_else(|| cut_off(callers, catalog.services.get(name), now))?;
@@ -94,28 +95,100 @@ impl CallerHistory {
         problems.collect()
     }
 
-    fn record(&mut self, report: BTreeMap<(ServiceName, Caller), ReportedCalls>, end: Timestamp) {
-        for ((service, caller), calls) in report {
-            let callers = self.services.entry(service).or_default();
-            if let Some(record) = callers.get_mut(&caller) {
-                record.add(&calls, end);
-            } else if calls.served > 0
-                && callers.len() < limits::CALLERS_PER_SERVICE_MAX
-                && self.caller_count < limits::CALLERS_MAX
-            {
-                callers.entry(caller).or_default().add(&calls, end);
-                self.caller_count += 1;
+    /// The callers of the services after `after`. Ends with the service that reaches `count`.
+    pub fn past_callers(&self, after: Option<&ServiceName>, count: usize) -> PastCallers {
+        let start = after.map_or(Bound::Unbounded, Bound::Excluded);
+        let mut past = PastCallers { since: self.since, services: BTreeMap::new() };
+        let mut left = count;
+        for (service, callers) in self.services.range::<ServiceName, _>((start, Bound::Unbounded)) {
+            let callers = callers.iter().map(|((cluster, identity), record)| PastCaller {
+                cluster: cluster.clone(),
+                identity: identity.clone(),
+                last_served: record.last_served,
+                backends: record.backends.iter().cloned().collect(),
+            });
+            left = left.saturating_sub(callers.len());
+            past.services.insert(service.clone(), callers.collect());
+            if left == 0 {
+                break;
+            }
+        }
+        past
+    }
+
+    /// Adds what this node knew before a restart, or what another node knows.
+    pub fn remember(&mut self, past: PastCallers) {
+        self.since = self.since.into_iter().chain(past.since).min();
+        for (service, callers) in past.services {
+            let known = self.services.entry(service).or_default();
+            for PastCaller { cluster, identity, last_served, backends } in callers {
+                let record = known.entry((cluster, identity)).or_default();
+                if last_served > record.last_served {
+                    record.last_served = last_served;
+                    record.add_backends(&backends);
+                }
             }
         }
     }
+
+    pub fn caller_count(&self) -> usize {
+        self.services.values().map(BTreeMap::len).sum()
+    }
+
+    fn record(&mut self, report: BTreeMap<(ServiceName, Caller), ReportedCalls>, end: Timestamp) {
+        for ((service, caller), calls) in report {
+            let callers = self.services.entry(service).or_default();
+            if calls.served > 0 || callers.contains_key(&caller) {
+                callers.entry(caller).or_default().add(&calls, end);
+            }
+        }
+    }
+
+    /// Drops old callers. Over a limit, those of deleted services go first, then the longest idle.
+    fn forget(&mut self, catalog: &Catalog, now: Timestamp) {
+        let horizon = now.unix_ms.saturating_sub(millis(limits::CALLER_MEMORY));
+        self.since = Some(self.since.unwrap_or(now).max(Timestamp::from_unix_ms(horizon)));
+        for callers in self.services.values_mut() {
+            callers.retain(|_, record| record.last_served.age(now) < limits::CALLER_MEMORY);
+            let excess = callers.len().saturating_sub(limits::CALLERS_PER_SERVICE_MAX);
+            let all = callers.iter().map(|(caller, record)| (record.last_served, caller.clone()));
+            for (_, caller) in smallest(all, excess) {
+                callers.remove(&caller);
+            }
+        }
+        let excess = self.caller_count().saturating_sub(limits::CALLERS_MAX);
+        let all = self.services.iter().flat_map(|(service, callers)| {
+            let exists = catalog.services.contains_key(service);
+            callers.iter().map(move |(caller, it)| (exists, it.last_served, service, caller))
+        });
+        let dropped = smallest(all, excess).into_iter();
+        let dropped: Vec<_> = dropped.map(|it| (it.0, it.1, it.2.clone(), it.3.clone())).collect();
+        for (exists, last_served, service, caller) in dropped {
+            self.since = self.since.max(exists.then_some(last_served));
+            self.services.entry(service).or_default().remove(&caller);
+        }
+        self.services.retain(|_, callers| !callers.is_empty());
+    }
+}
+
+/// The `count` smallest of more than `count` items, in any order.
+fn smallest<T: Ord>(all: impl Iterator<Item = T>, count: usize) -> Vec<T> {
+    if count == 0 {
+        return Vec::new();
+    }
+    let mut all: Vec<T> = all.collect();
+    all.select_nth_unstable(count);
+    all.truncate(count);
+    all
 }
 
 impl ReportedCalls {
-    fn add(&mut self, counts: &TrafficCounts) {
+    fn add(&mut self, counts: &TrafficCounts, backend: Option<&ServiceName>) {
         // A connection is counted when it closes, but its bytes show earlier that it is served.
         let open = u64::from(counts.requests == 0 && counts.bytes_to_client > 0);
         let served = counts.requests.saturating_sub(counts.refused).saturating_sub(counts.errors);
         self.served = self.served.saturating_add(served.max(open));
+        self.backends.extend(backend.filter(|_| served.max(open) > 0).cloned());
         self.failed = self.failed.saturating_add(counts.errors);
         for (code, count) in counts.refused_by.iter().filter(|(code, _)| !is_callers_fault(**code))
         {
@@ -142,6 +215,7 @@ impl CallerRecord {
     fn add(&mut self, calls: &ReportedCalls, end: Timestamp) {
         if calls.served > 0 {
             self.last_served = self.last_served.max(end);
+            self.add_backends(&calls.backends);
         }
         if calls.served.saturating_add(calls.failed) > calls.refused {
             self.last_admitted = self.last_admitted.max(end);
@@ -154,9 +228,18 @@ impl CallerRecord {
         }
     }
 
+    fn add_backends<'a>(&mut self, backends: impl IntoIterator<Item = &'a ServiceName>) {
+        for backend in backends {
+            self.backends.retain(|known| known != backend);
+            self.backends.push(backend.clone());
+        }
+        self.backends.drain(..self.backends.len().saturating_sub(limits::CALLER_BACKENDS_MAX));
+    }
+
     fn current_refusal(&self, now: Timestamp) -> Option<Code> {
         let (at, code) = self.last_refusal?;
-        let is_recent = at.age(now) < limits::TRAFFIC_WINDOW_DEFAULT;
+        let is_recent = at.age(now) < limits::TRAFFIC_WINDOW_DEFAULT
+            && self.last_served.age(now) < limits::CALLER_SERVED_TIME;
         // A caller may always have been allowed a few kinds of calls, and denied most.
         let is_as_ever = code == Code::AccessDenied
             && self.last_admitted == Timestamp::default()
@@ -210,3 +293,6 @@ fn cut_off(
 fn name_of((cluster, identity): &Caller) -> String {
     format!("{} in {cluster}", text::caller_name(identity.as_ref()))
 }
+
+#[cfg(test)]
+mod tests;

@@ -211,7 +211,7 @@ fn stranded(stranded: &StrandedService) -> (String, Vec<String>) {
 
 /// `NAMESPACE/ACCOUNT@CLUSTER`, as `explain --from` takes it.
 fn caller(caller: &ObservedCaller) -> String {
-    let ObservedCaller { cluster, identity, requests_per_second } = caller;
+    let ObservedCaller { cluster, identity, requests_per_second, last_served } = caller;
     let name = identity.as_ref().map(|identity| {
         let workload = identity.path().strip_prefix("ns/").and_then(|it| it.split_once("/sa/"));
         match workload {
@@ -220,7 +220,10 @@ fn caller(caller: &ObservedCaller) -> String {
         }
     });
     let name = name.unwrap_or_else(|| format!("unidentified callers in {cluster}"));
-    format!("{name} ({}/s)", rate(*requests_per_second))
+    match last_served {
+        Some(at) => format!("{name} (idle, last served {at})"),
+        None => format!("{name} ({}/s)", rate(*requests_per_second)),
+    }
 }
 
 /// A rare call must not look like none.

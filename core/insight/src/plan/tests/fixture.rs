@@ -16,6 +16,7 @@ use rialto_types::resource::cluster::{ComponentContact, ContactState};
 use rialto_types::traffic::{TrafficCounts, TrafficKey, TrafficRecord, TrafficReport};
 
 use crate::access_review::Reviewer;
+use crate::past_callers::{PastCaller, PastCallers};
 use crate::plan::{Observations, plan, rehearse};
 use crate::visibility::Visibility;
 
@@ -29,6 +30,7 @@ pub(super) struct PlanFixture {
     agents: BTreeMap<ClusterName, AgentReport>,
     /// The calls in [`SPAN_SECONDS`], by source cluster. A cluster without an entry is a gap.
     pub(super) traffic: BTreeMap<ClusterName, BTreeMap<TrafficKey, u64>>,
+    past_callers: PastCallers,
     user: Option<UserInfo>,
 }
 
@@ -40,6 +42,14 @@ impl PlanFixture {
             ["agent", cluster, state, ref health @ ..] => self.agent(cluster, state, health),
             ["calls", from, caller, service, rate, ref to @ ..] => {
                 self.calls(from, caller, service, parse(rate), to.first().copied());
+            }
+            ["called", from, caller, service] => {
+                self.past_callers.services.entry(parse(service)).or_default().push(PastCaller {
+                    cluster: parse(from),
+                    identity: Some(identity(from, caller)),
+                    last_served: self.session.now,
+                    backends: [].into(),
+                });
             }
             ["mute", cluster] => drop(self.traffic.remove(&parse::<ClusterName>(cluster))),
             ["user", name] => {
@@ -109,7 +119,8 @@ impl PlanFixture {
         let sources = WindowSources { stores: &[&store], expected, unreachable: Vec::new() };
         let traffic = &MetricsWindow::merge(&sources, now);
         let agents: Vec<AgentReport> = self.agents.values().cloned().collect();
-        predict(&Observations { agents: &agents, traffic, over: Duration::from_secs(30), now })
+        let (past_callers, over) = (&self.past_callers, Duration::from_secs(30));
+        predict(&Observations { agents: &agents, traffic, past_callers, over, now })
     }
 
     /// `agent CLUSTER connected|silent [NS/NAME:PORT=HEALTHY/TOTAL]...`
@@ -167,7 +178,8 @@ pub(super) fn render(impact: &Impact) -> String {
     };
     let caller = |it: &ObservedCaller| {
         let name = it.identity.as_ref().map_or("unknown", SpiffeId::path);
-        format!("{name} in {} at {}/s", it.cluster, it.requests_per_second)
+        let idle = if it.last_served.is_some() { " (idle)" } else { "" };
+        format!("{name} in {} at {}/s{idle}", it.cluster, it.requests_per_second)
     };
     let verdict = if impact.disruptive { "disruptive" } else { "not disruptive" };
     let mut lines = vec![format!("{verdict}; services affected: {}", impact.services)];
