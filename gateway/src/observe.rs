@@ -541,6 +541,10 @@ impl FlowInfo {
         traffic: &TrafficCounters,
     ) -> Rc<TrafficCounter> {
         let counter = self.traffic_counter(traffic);
+        let response = http.and_then(|http| Some((http.status?, http.grpc_status)));
+        if let Some(status) = outcome.status(self.failure.map(|(code, _)| code), response) {
+            counter.statuses.borrow_mut().add(status, 1);
+        }
         if let Some(http) = http {
             let is_rejected = |status| outcome::is_client_error(status, http.grpc_status);
             if outcome == Outcome::Served && http.status.is_some_and(is_rejected) {

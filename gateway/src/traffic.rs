@@ -24,7 +24,8 @@ use rialto_routing::outcome::Outcome;
 use rialto_types::error::Code;
 use rialto_types::id::{ClusterName, ServiceName, SpiffeId};
 use rialto_types::traffic::{
-    BUCKETS, Histogram, LinkReport, TrafficCounts, TrafficKey, TrafficRecord, TrafficReport,
+    BUCKETS, Histogram, LinkReport, StatusCounts, TrafficCounts, TrafficKey, TrafficRecord,
+    TrafficReport,
 };
 use rialto_wire::identity;
 
@@ -90,6 +91,7 @@ pub(crate) struct TrafficCounter {
     refused: Cell<u64>,
     refused_by: RefCell<BTreeMap<Code, u64>>,
     client_errors: Cell<u64>,
+    pub(crate) statuses: RefCell<StatusCounts>,
     pending: pending::PendingGauge,
     bytes_from_client: Cell<u64>,
     bytes_to_client: Cell<u64>,
@@ -264,6 +266,7 @@ impl TrafficCounter {
             refused: Cell::default(),
             refused_by: RefCell::default(),
             client_errors: Cell::default(),
+            statuses: RefCell::default(),
             pending: pending::PendingGauge::default(),
             bytes_from_client: Cell::default(),
             bytes_to_client: Cell::default(),
@@ -332,6 +335,7 @@ impl TrafficCounter {
             bytes_to_client: self.bytes_to_client.take(),
             latency: Histogram::from_counts(self.latency.each_ref().map(Cell::take)),
             client_errors: self.client_errors.take(),
+            statuses: self.statuses.take(),
             unanswered: self.pending.end_interval(now),
         };
         let exemplars = self.exemplars.each_ref().map(Cell::take);

@@ -312,6 +312,8 @@ pub const TRAFFIC_SPAN_MAX: Duration = Duration::from_secs(60);
 /// Distinct (caller, service, backend, destination) entries in one report, at 300 bytes of JSON
 /// each. The rest are aggregated.
 pub const TRAFFIC_ENTRIES_MAX: usize = 1_024;
+/// Distinct statuses in one entry of a report, at 20 bytes of JSON each. A service rarely has five.
+pub const TRAFFIC_STATUSES_MAX: usize = 16;
 /// Peer gateways in one report.
 pub const TRAFFIC_LINKS_MAX: usize = 1_024;
 

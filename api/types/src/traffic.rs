@@ -23,10 +23,12 @@ use crate::limits;
 mod histogram;
 mod history;
 mod record;
+mod status;
 mod transport;
 
 pub use histogram::{BUCKETS, Histogram, quantile_ms};
 pub use history::{TrafficHistory, TrafficHistoryQuery};
+pub use status::{CallStatus, StatusCounts};
 pub use transport::{TransportChoice, TransportReason, TunnelTransport, transport_text};
 
 /// What one source gateway counted in one interval.
@@ -98,6 +100,9 @@ pub struct TrafficCounts {
     /// among the errors nor among the refused.
     #[serde(skip_serializing_if = "is_zero")]
     pub client_errors: u64,
+    /// The calls that were not a plain success. Gateways of earlier releases leave it out.
+    #[serde(skip_serializing_if = "StatusCounts::is_empty")]
+    pub statuses: StatusCounts,
     #[serde(skip_serializing_if = "is_zero")]
     pub bytes_from_client: u64,
     #[serde(skip_serializing_if = "is_zero")]
@@ -127,6 +132,7 @@ impl TrafficCounts {
         self.bytes_from_client = self.bytes_from_client.saturating_add(other.bytes_from_client);
         self.bytes_to_client = self.bytes_to_client.saturating_add(other.bytes_to_client);
         self.client_errors = self.client_errors.saturating_add(other.client_errors);
+        other.statuses.iter().for_each(|(status, count)| self.statuses.add(status, count));
         self.latency.merge(&other.latency);
         self.unanswered.merge(&other.unanswered);
     }

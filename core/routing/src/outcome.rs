@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use rialto_types::error::Code;
+use rialto_types::traffic::CallStatus;
 
 use crate::limits;
 
@@ -70,6 +71,23 @@ impl Outcome {
         } else {
             Self::from_response(status, None)
         }
+    }
+
+    /// The status under which a call with this outcome is counted; `None` for a plain success.
+    /// `failure` is set if a gateway ended the call, and `response` if the caller got one.
+    pub fn status(
+        self,
+        failure: Option<Code>,
+        response: Option<(u16, Option<u16>)>,
+    ) -> Option<CallStatus> {
+        let code = match self {
+            Self::Served => None,
+            Self::Failed(_) => failure,
+            Self::Refused(code) => Some(code),
+        };
+        let (http, grpc) = response.unwrap_or_default();
+        let (grpc, code) = (grpc.unwrap_or(0), code.map_or(0, Code::number));
+        (http >= 300 || grpc != 0 || code != 0).then_some(CallStatus { http, grpc, code })
     }
 
     /// Reclassifies a failure after the caller's own deadline has passed. Servers then send an

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
-use super::{Histogram, TrafficCounts, TrafficKey, TrafficRecord, known_codes};
+use super::{Histogram, StatusCounts, TrafficCounts, TrafficKey, TrafficRecord, known_codes};
 use crate::error::Code;
 use crate::id::{ClusterName, ServiceName, SpiffeId};
 
@@ -27,6 +27,8 @@ pub(super) struct FlatRecord {
     #[serde(default)]
     client_errors: u64,
     #[serde(default)]
+    statuses: StatusCounts,
+    #[serde(default)]
     bytes_from_client: u64,
     #[serde(default)]
     bytes_to_client: u64,
@@ -45,6 +47,7 @@ impl From<FlatRecord> for TrafficRecord {
             refused: flat.refused,
             refused_by: flat.refused_by,
             client_errors: flat.client_errors,
+            statuses: flat.statuses,
             bytes_from_client: flat.bytes_from_client,
             bytes_to_client: flat.bytes_to_client,
             latency: flat.latency,

@@ -210,6 +210,7 @@ fn every_field_of_a_record_is_parsed_and_unknown_ones_are_skipped() {
     let known = serde_json::json!({
         "service": "a/b", "backend": "a/c", "cluster": "west", "caller": "spiffe://east/ns/a/sa/d",
         "requests": 9, "errors": 1, "refused": 3, "clientErrors": 4,
+        "statuses": [[[404, 0, 0], 4], [[503, 0, 2999], 1]],
         "refusedBy": BTreeMap::from([(Code::AccessDenied, 2)]),
         "bytesFromClient": 5, "bytesToClient": 6, "latency": [[1, 7]], "unanswered": [[2, 8]],
     });
@@ -218,4 +219,12 @@ fn every_field_of_a_record_is_parsed_and_unknown_ones_are_skipped() {
     newer["refusedBy"]["RIA9999"] = 1.into();
     let record: TrafficRecord = serde_json::from_value(newer).expect("a record");
     assert_eq!(serde_json::to_value(record).expect("JSON"), known);
+}
+
+#[test]
+fn a_report_with_too_many_statuses_keeps_the_first() {
+    let statuses = Vec::from_iter((300..900).map(|http| ([http, 0, 0], 1)));
+    let counts = serde_json::json!({ "requests": 600, "statuses": statuses });
+    let counts: TrafficCounts = serde_json::from_value(counts).expect("counts");
+    assert_eq!(counts.statuses.iter().count(), limits::TRAFFIC_STATUSES_MAX);
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use rialto_types::error::Code;
 use rialto_types::id::{ClusterName, InstanceId};
-use rialto_types::traffic::{LinkReport, TrafficCounts, TransportChoice};
+use rialto_types::traffic::{CallStatus, LinkReport, TrafficCounts, TransportChoice};
 use serde::{Deserialize, Serialize};
 
 /// One of the numbers in [`TrafficCounts`].
@@ -21,6 +21,7 @@ pub enum Counter {
     /// The bucket with this index.
     Latency(usize),
     Unanswered(usize),
+    Status(CallStatus),
 }
 
 /// Several [`TrafficCounts`] in one allocation, each after its length in two bytes.
@@ -71,7 +72,8 @@ impl PackedCounts<'_> {
         let latency = counts.latency.nonempty_buckets().map(|(at, it)| (Counter::Latency(at), it));
         let unanswered = counts.unanswered.nonempty_buckets();
         let unanswered = unanswered.map(|(at, it)| (Counter::Unanswered(at), it));
-        let counters = sums.chain(refusals).chain(latency).chain(unanswered);
+        let statuses = counts.statuses.iter().map(|(status, it)| (Counter::Status(status), it));
+        let counters = sums.chain(refusals).chain(latency).chain(unanswered).chain(statuses);
         let append = |bytes: Vec<u8>, counter| {
             postcard::to_extend(&counter, bytes).expect("a vector takes every byte")
         };
@@ -99,6 +101,10 @@ impl PackedCounts<'_> {
                 Counter::BytesToClient => &mut sum.bytes_to_client,
                 Counter::Latency(bucket) => &mut sum.latency.counts_mut()[bucket],
                 Counter::Unanswered(bucket) => &mut sum.unanswered.counts_mut()[bucket],
+                Counter::Status(status) => {
+                    sum.statuses.add(status, count);
+                    continue;
+                }
             };
             *total = total.saturating_add(count);
         }

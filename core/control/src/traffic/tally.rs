@@ -32,6 +32,10 @@ impl Default for CountTotals {
 }
 
 impl CountTotals {
+    pub(super) fn of_requests(count: u64) -> Self {
+        Self { requests: count as f64, ..Self::default() }
+    }
+
     pub fn add(&mut self, counts: PackedCounts<'_>) {
         for (counter, count) in counts.counters() {
             let total = match counter {
@@ -44,7 +48,10 @@ impl CountTotals {
                 }
                 Counter::BytesToClient => &mut self.bytes,
                 Counter::Latency(bucket) => &mut self.latency[bucket],
-                Counter::RefusedBy(_) | Counter::ClientErrors | Counter::Unanswered(_) => continue,
+                Counter::RefusedBy(_)
+                | Counter::ClientErrors
+                | Counter::Unanswered(_)
+                | Counter::Status(_) => continue,
             };
             *total += count as f64;
         }

@@ -10,7 +10,7 @@ use rialto_types::error::Code;
 use rialto_types::id::{ClusterName, InstanceId, Namespace};
 use rialto_types::traffic::{
     BUCKETS, FlowRates, Histogram, LinkRates, Rates, ReportingGap, Series, TrafficCounts,
-    TrafficQuery, TrafficSummary, quantile_ms,
+    TrafficKey, TrafficQuery, TrafficSummary, quantile_ms,
 };
 
 use super::interval::{Interval, IntervalEntry};
@@ -21,6 +21,7 @@ use super::{FlowSelector, GatewayKey};
 
 mod flows;
 mod links;
+mod selection;
 
 #[derive(Debug)]
 pub struct WindowSources<'a> {
@@ -359,7 +360,10 @@ impl GatewayWindow {
     }
 
     fn flow<'a>(&'a self, entry: IntervalEntry<'a>) -> FlowSelector<'a> {
-        let key = entry.key.as_deref();
+        self.selector(entry.key.as_deref())
+    }
+
+    fn selector<'a>(&'a self, key: Option<&'a TrafficKey>) -> FlowSelector<'a> {
         FlowSelector {
             from: &self.gateway.cluster,
             gateway: &self.gateway.id,

@@ -78,6 +78,8 @@ async fn a_rate_limited_request_counts_as_refused_whichever_gateway_limits_it() 
             );
             let counts = counts(&world);
             assert_eq!((counts.requests, counts.errors, counts.refused), (2, 0, 1), "{cluster}");
+            let statuses = Vec::from_iter(counts.statuses.iter());
+            assert_eq!(statuses, [([429, 0, 2015].into(), 1)], "{cluster}");
         }
     })
     .await;

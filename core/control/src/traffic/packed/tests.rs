@@ -12,6 +12,7 @@ fn counts_are_unpacked_unchanged() {
         refused: 127,
         refused_by: [(Code::AccessDenied, 128), (Code::NotExported, 0)].into(),
         client_errors: 4,
+        statuses: vec![(CallStatus::from([503, 14, 2003]), 1)].into(),
         bytes_from_client: 1 << 32,
         bytes_to_client: 6,
         latency: Histogram::from_counts([u64::MAX; BUCKETS]),
