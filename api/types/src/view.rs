@@ -14,6 +14,7 @@ use crate::object::{Key, Kind};
 
 pub mod changes;
 pub mod clusters;
+pub mod diagnosis;
 pub mod overview;
 pub mod service;
 pub mod services;

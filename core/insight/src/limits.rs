@@ -33,6 +33,16 @@ pub(crate) const VIEW_TOPOLOGY_SERVICES_MAX: usize = 500;
 pub(crate) const VIEW_TOPOLOGY_EDGES_MAX: usize = 1_000;
 /// Callers of one service that are listed.
 pub(crate) const VIEW_CALLERS_MAX: usize = 50;
+/// Changes on a service's page: a rollout of ten steps, and what came before it.
+pub(crate) const VIEW_SERVICE_CHANGES_MAX: usize = 25;
+/// Statuses, and backends, that one chart shows. More colours cannot be told apart.
+pub(crate) const VIEW_STATUSES_MAX: usize = 6;
+pub(crate) const VIEW_BACKENDS_MAX: usize = 4;
+/// Probable causes of one sort, such as clusters or statuses, so that all fit on the first screen.
+pub(crate) const VIEW_CAUSES_MAX: usize = 3;
+/// How long before a service became unhealthy a change is suspected: the window of rates, and as
+/// long again for the change to reach the gateways.
+pub(crate) const VIEW_SUSPECT_CHANGE_TIME: Duration = Duration::from_secs(60);
 /// Endpoints of one headless service that are listed; the page is sent again on every change.
 pub(crate) const VIEW_HEADLESS_ENDPOINTS_MAX: usize = 100;
 /// People that `can-i` suggests asking for a permission; nobody asks more.

@@ -8,6 +8,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::changes::ChangeLine;
+use super::diagnosis::{
+    BackendTraffic, DependencyLine, ProbableCause, StatusLine, SubsetLine, WasmFilterLine,
+};
 use super::services::ServiceRow;
 use super::{Level, Ref};
 use crate::duration;
@@ -44,6 +47,11 @@ pub struct ServicePage {
     /// The clusters where it is unhealthy, and why.
     #[serde(default)]
     pub reasons: Vec<HealthReason>,
+    /// What makes its calls fail, or may, from the infrastructure up to the statuses.
+    pub causes: Vec<ProbableCause>,
+    /// The one of `changes` that was made just before it became unhealthy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub suspect_change: Option<Revision>,
     pub dns_name: String,
     /// Its other names, from ServiceAliases.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -67,6 +75,9 @@ pub struct ServicePage {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub local_rules: BTreeMap<ClusterName, LocalRules>,
     pub routes: Vec<RouteView>,
+    pub subsets: Vec<SubsetLine>,
+    /// In the order in which requests pass them.
+    pub filters: Vec<WasmFilterLine>,
     /// Absent if `shift` cannot act on it: several rules without a match, or several routes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shift: Option<ShiftView>,
@@ -79,6 +90,8 @@ pub struct ServicePage {
     pub faults: Vec<FaultLine>,
     /// Sorted by requests, descending.
     pub callers: Vec<CallerLine>,
+    /// The services that are called under a service account with its name, or a backend's.
+    pub dependencies: Vec<DependencyLine>,
     /// Rejected calls and their reasons, most frequent first.
     pub refusals: Vec<RefusalLine>,
     pub access: AccessView,
@@ -88,6 +101,7 @@ pub struct ServicePage {
     pub not_carried: Vec<String>,
     /// What is wrong with its definition, across clusters.
     pub conflicts: Vec<String>,
+    /// The newest changes to it, its backends and its Guardrails, and drains of its clusters.
     pub changes: Vec<ChangeLine>,
     pub revision: Revision,
     pub gaps: Vec<ReportingGap>,
@@ -198,6 +212,8 @@ pub struct RouteView {
     pub matches: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port: Option<u16>,
+    /// The rule's timeouts, retries and filters, in words.
+    pub settings: Vec<String>,
     pub backends: Vec<BackendView>,
 }
 
@@ -205,6 +221,9 @@ pub struct RouteView {
 #[serde(rename_all = "camelCase")]
 pub struct BackendView {
     pub service: ServiceName,
+    /// Set if the name is that of a ServiceSubset.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub subset: Option<Ref>,
     /// The cluster that serves this share, if the route names one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<ClusterName>,
@@ -342,6 +361,10 @@ pub struct ServiceTraffic {
     pub series: Series,
     /// Sorted by requests, descending.
     pub flows: Vec<ServiceFlow>,
+    /// The most frequent statuses in the series, and the rest by class.
+    pub statuses: Vec<StatusLine>,
+    /// The busiest backends in the series, by name; empty unless there are several.
+    pub backends: Vec<BackendTraffic>,
 }
 
 /// The service's traffic from one cluster to another.

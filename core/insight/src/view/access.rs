@@ -8,6 +8,7 @@ use rialto_types::snapshot::{
     Access, AccessGuardrails, CompiledPolicy, CompiledRule, CompiledSource, Snapshot,
 };
 use rialto_types::view::Ref;
+use rialto_types::view::diagnosis::WasmFilterLine;
 use rialto_types::view::service::{AccessView, PolicyView};
 
 use super::changes::object_ref;
@@ -76,6 +77,24 @@ pub(crate) fn describe_requirements(snapshot: &Snapshot, service: &ServiceName) 
     let filters = required.wasm_filters.iter();
     let filters = filters.map(|it| format!("; a request passes the filter {}", it.value.name));
     certificate.chain(header).chain(authorizers).chain(filters).collect()
+}
+
+pub(super) fn filter_lines(snapshot: &Snapshot, service: &ServiceName) -> Vec<WasmFilterLine> {
+    let Some(Access::Policies(entry)) = snapshot.access.get(service) else { return Vec::new() };
+    let lines = entry.requirements.wasm_filters.iter().map(|set| {
+        let filter = &set.value;
+        let bodies = [(filter.request_body, "request"), (filter.response_body, "response")];
+        let bodies = bodies.into_iter().filter(|it| it.0).map(|it| format!("sees {} bodies", it.1));
+        let calls = filter.upstreams.iter().map(|it| format!("may call {}", it.service));
+        WasmFilterLine {
+            name: filter.name.to_string(),
+            policy: object_ref(Kind::AccessPolicy, &service.namespace, set.policy.as_str()),
+            url: filter.url.clone(),
+            sha256: filter.sha256.clone(),
+            settings: bodies.chain(calls).collect(),
+        }
+    });
+    lines.collect()
 }
 
 /// Lists the Guardrails that deny calls before the service's own policies.

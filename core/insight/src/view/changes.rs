@@ -140,6 +140,9 @@ fn add_service_refs(document: &Document, kind: Kind, subjects: &mut BTreeSet<Ref
         return;
     }
     let spec = &document.spec;
+    if let Some(service) = spec["service"].as_str().filter(|_| kind == Kind::ServiceSubset) {
+        add(service);
+    }
     let rules = items(&spec["rules"]);
     let backends = rules.iter().flat_map(|rule| items(&rule["backendRefs"]));
     let filters = rules.iter().flat_map(|rule| items(&rule["filters"]));

@@ -6,7 +6,7 @@ use rialto_control::compile::Compilation;
 use rialto_control::liveness::GatewayPresence;
 use rialto_control::state::State;
 use rialto_routing::answer::endpoint_fqdn;
-use rialto_types::api::command;
+use rialto_types::api::{HistoryEntry, ObjectChange, command};
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::{ClusterName, ResourceName, ServiceName};
 use rialto_types::object::Kind;
@@ -15,6 +15,8 @@ use rialto_types::resource::service::ServiceStatus;
 use rialto_types::snapshot::{
     HeadlessEndpoint, RouteRule, ServiceEntry, Snapshot, WeightedBackend,
 };
+use rialto_types::view::changes::ChangeLine;
+use rialto_types::view::diagnosis::{SubsetEndpoints, SubsetLine};
 use rialto_types::view::service::{
     BackendView, ClusterVirtualIps, EndpointsLine, FailoverView, FaultLine, HeadlessEndpointLine,
     HeadlessView, HealthReason, RouteView, ServicePage, ServicePageQuery, ShiftBackend, ShiftView,
@@ -22,12 +24,14 @@ use rialto_types::view::service::{
 use rialto_types::view::services::ServiceInClusterCell;
 use rialto_types::view::{Level, Ref};
 
-use super::access::access_view;
+use super::access::{access_view, filter_lines};
 use super::cluster::unknown_cluster;
+use super::diagnosis::suspect_change;
 use super::failover::routed_backends;
 use super::faults::fault_lines;
 use super::level::{CallCounts, ClusterCell};
 use super::policies::effective_policies;
+use super::route_settings::route_settings;
 use super::{FederationView, LevelHistory, changes};
 use crate::{direct_access, limits, local_rules};
 
@@ -55,27 +59,28 @@ impl FederationView {
         // An edge applies the policies of a service that no cluster exports.
         let local = (entry.is_none() && state.covers_edges())
             .then(|| Compilation::new(state, &self.catalog.compiled).backend_snapshot(service));
-        let subject = Ref::service(service);
-        let of_service = |entry: &_| changes::touches(entry, &subject);
-        let virtual_ips = status.virtual_ips.iter();
-        let virtual_ips = virtual_ips.map(|(cluster, addresses)| ClusterVirtualIps {
-            cluster: cluster.clone(),
-            addresses: addresses.clone(),
-        });
-        Ok(ServicePage {
+        let routes = federation.routes(&snapshot, service, entry);
+        let (traffic, statuses) = self.service_traffic(service, query, &routes);
+        let backends = routes.iter().flat_map(|it| &it.backends).map(|it| it.service.clone());
+        let own: BTreeSet<ServiceName> = backends.chain([service.clone()]).collect();
+        let mut page = ServicePage {
             row: row.clone(),
             since_ms: since.service_since(service).map(|since| self.age_ms(since)),
             reasons: self.health_reasons(since, service),
+            causes: Vec::new(),
+            suspect_change: None,
             dns_name: status.dns_name.clone(),
             aliases: status.aliases.clone(),
             external_host: status.external_host.clone(),
-            virtual_ips: virtual_ips.collect(),
+            virtual_ips: virtual_ips(&status),
             endpoints: self.endpoint_lines(service, &status),
             headless: status.headless.then(|| headless_view(state, service, &status.dns_name)),
             stateful: Some(status.stateful.clone()).filter(|it| !it.is_empty()),
             direct_access: direct_access::by_cluster(state, self.agents(), service),
             local_rules: local_rules::of_service(self.agents(), service),
-            routes: federation.routes(&snapshot, service, entry),
+            routes,
+            subsets: federation.subset_lines(state, service),
+            filters: filter_lines(local.as_ref().unwrap_or(&snapshot), service),
             shift: state.default_backends(service).map(|backends| {
                 shift_view(service, &backends, self.cluster_weights(state, service, &backends))
             }),
@@ -83,15 +88,68 @@ impl FederationView {
             policies: effective_policies(&snapshot, service),
             faults: fault_lines(&snapshot, service, self.now),
             callers: self.callers(service, query),
+            dependencies: self.dependencies(&own, query),
             refusals: self.refusals(service, query),
             access: access_view(local.as_ref().unwrap_or(&snapshot), service),
-            traffic: self.service_traffic(service, query),
+            traffic,
             not_carried: status.not_carried.iter().map(ToString::to_string).collect(),
             conflicts: status.refusals().chain(status.conflicts.iter().cloned()).collect(),
-            changes: changes::newest(state, limits::VIEW_LAST_CHANGES, self.now, of_service),
+            changes: Vec::new(),
             revision: self.revision(),
             gaps: self.gaps(),
-        })
+        };
+        page.changes = self.related_changes(state, &own, &page);
+        page.causes = self.probable_causes(service, &page, &statuses);
+        page.suspect_change = suspect_change(&page);
+        Ok(page)
+    }
+
+    /// The changes to `own` services and to the Guardrails in effect, and drains of their clusters.
+    fn related_changes(
+        &self,
+        state: &State,
+        own: &BTreeSet<ServiceName>,
+        page: &ServicePage,
+    ) -> Vec<ChangeLine> {
+        let mut related: BTreeSet<Ref> = own.iter().map(Ref::service).collect();
+        let in_effect = page.policies.iter().filter_map(|it| it.source.as_ref());
+        let in_effect = in_effect.chain(page.access.policies.iter().map(|it| &it.subject));
+        related.extend(in_effect.filter(|it| it.kind == Kind::Guardrail.as_str()).cloned());
+        let cells = own.iter().filter_map(|it| self.rows.get(it)).flat_map(|row| &row.clusters);
+        let clusters: BTreeSet<&str> = cells.map(|cell| cell.name.as_str()).collect();
+        let is_drain = |change: &ObjectChange| {
+            let [before, after] = [&change.before, &change.after]
+                .map(|it| it.as_ref().is_some_and(|it| it.spec["drained"] == true));
+            let is_cluster = change.key.kind == Kind::Cluster;
+            is_cluster && before != after && clusters.contains(change.key.name.as_str())
+        };
+        let is_related = |entry: &HistoryEntry| {
+            entry.changes.iter().any(is_drain) || !changes::subjects(entry).is_disjoint(&related)
+        };
+        changes::newest(state, limits::VIEW_SERVICE_CHANGES_MAX, self.now, is_related)
+    }
+
+    fn subset_lines(&self, state: &State, service: &ServiceName) -> Vec<SubsetLine> {
+        let line = |name: ServiceName| {
+            let labels = state.subset(&name)?.labels.to_string();
+            let agents = self.agents().iter().filter(|it| self.is_agent_connected(&it.cluster));
+            let clusters = agents.filter_map(|agent| {
+                let ports = agent.health.iter().filter(|it| it.service == name && it.total > 0);
+                let (healthy, total) = ports.map(|it| (it.healthy, it.total)).min()?;
+                Some(SubsetEndpoints { cluster: agent.cluster.clone(), healthy, total })
+            });
+            let clusters: Vec<SubsetEndpoints> = clusters.collect();
+            // The last report of a lost agent does not make a subset healthy.
+            let level = self.subsets.level(&name, None);
+            let level = level.filter(|it| *it != Level::Healthy || !clusters.is_empty());
+            let rates = self.stats.window.as_ref().and_then(|window| {
+                window.rates(self.stats.rate_window, |flow| flow.backend == Some(&name))
+            });
+            let level = level.unwrap_or(Level::Unknown);
+            Some(SubsetLine { subject: subset_ref(&name), labels, level, clusters, rates })
+        };
+        let names = state.with_subsets(service).into_iter().filter(|name| name != service);
+        names.take(limits::VIEW_CALLERS_MAX).filter_map(line).collect()
     }
 
     /// The faults that are being injected into the service's calls.
@@ -205,7 +263,13 @@ impl FederationView {
             let itself =
                 WeightedBackend { service: service.clone(), port: None, cluster: None, weight: 1 };
             let backends = self.backends(service, &[itself]);
-            views.push(RouteView { source: None, matches: Vec::new(), port: None, backends });
+            views.push(RouteView {
+                source: None,
+                matches: Vec::new(),
+                port: None,
+                settings: Vec::new(),
+                backends,
+            });
         }
         views
     }
@@ -215,6 +279,7 @@ impl FederationView {
             source: Some(rule.source.clone()),
             matches: rule.condition.iter().flat_map(describe_match).collect(),
             port: rule.port,
+            settings: route_settings(rule),
             backends: self.backends(service, &rule.backends),
         }
     }
@@ -223,6 +288,8 @@ impl FederationView {
         let total: u64 = backends.iter().map(|backend| u64::from(backend.weight)).sum();
         let view = |backend: &WeightedBackend| BackendView {
             service: backend.service.clone(),
+            subset: (self.catalog.compiled.state().subset(&backend.service))
+                .map(|_| subset_ref(&backend.service)),
             cluster: backend.cluster.clone(),
             weight: backend.weight,
             share: share(backend.weight, total),
@@ -274,6 +341,18 @@ fn caller_clusters(
     }
     let all = state.clusters().filter(|cluster| cluster.has_namespace(&service.namespace));
     Ok(all.map(|cluster| cluster.name.clone()).collect())
+}
+
+fn virtual_ips(status: &ServiceStatus) -> Vec<ClusterVirtualIps> {
+    let all = status.virtual_ips.iter().map(|(cluster, addresses)| ClusterVirtualIps {
+        cluster: cluster.clone(),
+        addresses: addresses.clone(),
+    });
+    all.collect()
+}
+
+fn subset_ref(name: &ServiceName) -> Ref {
+    changes::object_ref(Kind::ServiceSubset, &name.namespace, name.name.as_str())
 }
 
 fn headless_view(state: &State, service: &ServiceName, dns_name: &str) -> HeadlessView {

@@ -1,3 +1,4 @@
+mod diagnosis;
 mod reports;
 mod show;
 

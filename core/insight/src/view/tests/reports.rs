@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use rialto_control::testing::session::StateFixture;
 use rialto_control::traffic::{GatewayKey, MetricsStore, MetricsWindow, WindowSources};
+use rialto_routing::outcome::Outcome;
 use rialto_types::error::Code;
 use rialto_types::traffic::{TrafficCounts, TrafficKey, TrafficRecord, TrafficReport};
 
@@ -18,7 +19,8 @@ pub(super) struct ReportFixture {
 }
 
 impl ReportFixture {
-    /// `calls SECONDS [ACCOUNT|- SERVICE COUNT served|failed|CODE]...`: a report, that much later.
+    /// `calls SECONDS [ACCOUNT|- SERVICE[,BACKEND] COUNT served|failed|CODE|STATUS[/CODE]]...`: a
+    /// report, that much later. Without a status, it is that of an earlier release's gateway.
     #[expect(clippy::disallowed_methods, reason = "a starting point; only differences count")]
     pub(super) fn add(
         &mut self,
@@ -48,12 +50,17 @@ fn record(words: &[&str]) -> TrafficRecord {
     let (requests, code) = (count.parse().expect("a count"), Code::from_text(outcome));
     let kind = if account == "edge" { "gateway" } else { "sa" };
     let caller = format!("spiffe://east.rialto/ns/books/{kind}/{account}");
+    let (service, backend) =
+        service.split_once(',').map_or((service, None), |it| (it.0, Some(it.1)));
     let key = TrafficKey {
         service: service.parse().expect("a service"),
-        backend: None,
+        backend: backend.map(|name| name.parse().expect("a backend")),
         cluster: code.is_none().then(|| "east".parse().expect("a name")),
         caller: (account != "-").then(|| caller.parse().expect("an identity")),
     };
+    if let Some(counts) = with_status(requests, outcome) {
+        return TrafficRecord { key, counts };
+    }
     let counts = TrafficCounts {
         requests,
         errors: if outcome == "failed" { requests } else { 0 },
@@ -62,4 +69,22 @@ fn record(words: &[&str]) -> TrafficRecord {
         ..TrafficCounts::default()
     };
     TrafficRecord { key, counts }
+}
+
+fn with_status(requests: u64, word: &str) -> Option<TrafficCounts> {
+    let (http, code) = word.split_once('/').unwrap_or((word, ""));
+    let (http, code): (u16, _) = (http.parse().ok()?, Code::from_text(code));
+    let outcome = code.map_or(Outcome::from_response(http, None), Outcome::from_error);
+    let mut counts = TrafficCounts { requests, ..TrafficCounts::default() };
+    match outcome {
+        Outcome::Served => counts.client_errors = if http >= 400 { requests } else { 0 },
+        Outcome::Failed(_) => counts.errors = requests,
+        Outcome::Refused(code) => {
+            (counts.refused, counts.refused_by) = (requests, [(code, requests)].into());
+        }
+    }
+    if let Some(status) = outcome.status(code, Some((http, None))) {
+        counts.statuses.add(status, requests);
+    }
+    Some(counts)
 }

@@ -70,6 +70,12 @@ impl ViewFixture {
             ["cluster", name, ref query @ ..] => return self.cluster(name, &query.join("&")),
             ["services", ref query @ ..] => return self.services(&query.join("&")),
             ["service", name, ref query @ ..] => return self.service(name, &query.join("&")),
+            ["diagnose", name] => {
+                let (name, query) = (name.parse().expect("a service"), Default::default());
+                let view = self.federation_view();
+                let page = view.service_page(&self.session.state, &self.since, &name, &query);
+                return super::diagnosis::render(&page.expect("a page"));
+            }
             ["policies", name] => return self.policies(name),
             ["topology", ref query @ ..] => return self.topology(&query.join("&")),
             ["changes", ref query @ ..] => return self.changes(&query.join("&")),
