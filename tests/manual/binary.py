@@ -22,8 +22,8 @@ def help_pages() -> dict[Subcommand, str]:
 
     def visit(command: Subcommand) -> None:
         pages[command] = rialto(*command, "--help")
-        listed = re.search(r"^Commands:\n((?: .*\n)+)", pages[command], re.MULTILINE)
-        for name in re.findall(r"^  ([a-z-]+)", listed[1] if listed else "", re.MULTILINE):
+        listed = re.findall(r"^[\w ]*[Cc]ommands:\n((?: .*\n)+)", pages[command], re.MULTILINE)
+        for name in re.findall(r"^  ([a-z][a-z-]*)", "".join(listed), re.MULTILINE):
             if name != "help":
                 visit((*command, name))
 

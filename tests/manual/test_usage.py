@@ -26,7 +26,8 @@ def unknown_words(invocation: str) -> list[str]:
     command: Subcommand = ()
     while words and (*command, words[0]) in pages:
         command = (*command, words.pop(0))
-    if words and "\nCommands:\n" in pages[command] and words[0][0].islower():
+    has_subcommands = any(other and other[:-1] == command for other in pages)
+    if words and has_subcommands and words[0][0].islower():
         return [words[0]]
     declared = re.findall(r"^ {2,6}(?:(-\w), )?(--[a-z-]+)", pages[command], re.MULTILINE)
     known = {"-", *(flag for pair in declared for flag in pair)}
