@@ -221,35 +221,12 @@ impl ResourceApi for ResourceService {
         to: Revision,
         context: WriteContext,
     ) -> ApiResult<(HistoryEntry, Vec<AccessGain>)> {
-        let WriteContext { user, reason, dry_run } = context;
         self.node.read_barrier().await?;
-        let state = self.node.store.copy();
-        let redact = |problem| hide_objects(&self.node, &user, problem);
-        let action =
-            Permissions::of(&state, &user).plan_revert(&state, to, now()).map_err(redact)?;
-        let summary = Visibility::of(state.clone(), &user).state().revert_summary(to);
-        let actor = user.actor.clone();
-        let gains = gains_of(state.clone(), action.clone(), &user).await;
-        let (revision, changes) = if dry_run {
-            let command =
-                Command { now: now(), actor: actor.clone(), reason: reason.clone(), action };
-            let (_, applied) = state.dry_run(command);
-            let changes = match applied.outcome? {
-                Success::Reverted(changes) => changes,
-                Success::Written(_) | Success::Redeemed(_) | Success::Accepted => Vec::new(),
-            };
-            (applied.revision, changes)
-        } else {
-            let outcome =
-                self.node.commit(actor.clone(), reason.clone(), action).await.map_err(redact)?;
-            let CommandOutcome::Reverted { revision, changes } = outcome else {
-                return Err(unexpected_outcome(&outcome));
-            };
-            (revision, changes)
-        };
-        let entry =
-            HistoryEntry { revision, time: now(), actor, reason, summary, changes, refused: None };
-        Ok((entry, gains))
+        let (state, user) = (self.node.store.copy(), &context.user);
+        let action = Permissions::of(&state, user).plan_revert(&state, to, now());
+        let action = action.map_err(|problem| hide_objects(&self.node, user, problem))?;
+        let summary = Visibility::of(state.clone(), user).state().revert_summary(to);
+        write_revert(&self.node, &state, (action, summary), context).await
     }
 
     async fn undo(
@@ -264,6 +241,9 @@ impl ResourceApi for ResourceService {
         let summary = format!("undo {revision}");
         let reason = context.reason.clone().unwrap_or_else(|| summary.clone());
         let context = WriteContext { reason: Some(reason), ..context };
+        if matches!(action, Action::UndoObjects { .. }) {
+            return write_revert(&self.node, &state, (action, summary), context).await;
+        }
         let actor = context.user.actor.clone();
         let reason = context.reason.clone();
         let written = write(&self.node, action, context).await?;
@@ -274,6 +254,37 @@ impl ResourceApi for ResourceService {
             HistoryEntry { revision, time: now(), actor, reason, summary, changes, refused: None };
         Ok((entry, gains))
     }
+}
+
+/// Commits or previews a revert of any number of objects.
+async fn write_revert(
+    node: &Node,
+    state: &State,
+    (action, summary): (Action, String),
+    context: WriteContext,
+) -> ApiResult<(HistoryEntry, Vec<AccessGain>)> {
+    let WriteContext { user, reason, dry_run } = context;
+    let redact = |problem| hide_objects(node, &user, problem);
+    let actor = user.actor.clone();
+    let gains = gains_of(state.clone(), action.clone(), &user).await;
+    let (revision, changes) = if dry_run {
+        let command = Command { now: now(), actor: actor.clone(), reason: reason.clone(), action };
+        let (_, applied) = state.dry_run(command);
+        let changes = match applied.outcome.map_err(|error| redact(Problem::from(error)))? {
+            Success::Reverted(changes) => changes,
+            Success::Written(_) | Success::Redeemed(_) | Success::Accepted => Vec::new(),
+        };
+        (applied.revision, changes)
+    } else {
+        let outcome = node.commit(actor.clone(), reason.clone(), action).await.map_err(redact)?;
+        let CommandOutcome::Reverted { revision, changes } = outcome else {
+            return Err(unexpected_outcome(&outcome));
+        };
+        (revision, changes)
+    };
+    let entry =
+        HistoryEntry { revision, time: now(), actor, reason, summary, changes, refused: None };
+    Ok((entry, gains))
 }
 
 /// The precondition of a write. `checked` names the version for which it was authorized, so the

@@ -313,6 +313,7 @@ impl State {
             Action::RevertObjects { to, objects } => {
                 self.checked_revert(|state| state.revert_objects(to, &objects, at))
             }
+            Action::UndoObjects { revision, objects } => self.undo_objects(revision, &objects, at),
             Action::Shift { parent, weights } => self.shift_single_rule(&parent, &weights, at),
             Action::ShiftClusters { parent, weights } => self.shift_clusters(&parent, &weights, at),
             Action::ShiftService { parent, backends } => self.shift_service(&parent, &backends, at),

@@ -32,6 +32,25 @@ async fn callers_with_a_header_get_their_own_version_until_the_shift_ends() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_command_that_a_shift_prints_restores_the_earlier_weights() {
+    let (bridge, _agent) = with_two_versions().await;
+    bridge.stdout_of(&["shift", "shop/reviews", "reviews-v1=100"]);
+    let before = bridge.get(ROUTE).json();
+    let printed = bridge.stdout_of(&["shift", "shop/reviews", "reviews-v1=80", "reviews-v3=20"]);
+    let command = printed.split('`').nth(1).expect("a command");
+    bridge.stdout_of(&command.split(' ').skip(1).collect::<Vec<_>>());
+    assert_eq!(bridge.get(ROUTE).json()["spec"], before["spec"], "{printed}");
+
+    bridge.stdout_of(&["unshift", "shop/reviews"]);
+    let deleted = bridge.get("/api/v1/namespaces/shop/httproutes").json();
+    bridge.stdout_of(&["revert", "--only", deleted["revision"].as_str().expect("a revision")]);
+    let restored = bridge.get(ROUTE).json();
+    assert_eq!(restored["spec"], before["spec"]);
+    assert!(before["metadata"]["createdAt"].is_string(), "{before}");
+    assert_eq!(restored["metadata"]["createdAt"], before["metadata"]["createdAt"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn unshift_is_a_rest_action_with_a_dry_run() {
     let (bridge, _agent) = with_two_versions().await;
     let unshift = |query: &str, body: &str| {

@@ -24,7 +24,7 @@ pub struct Arguments {
     /// The revision to revert to; `rialto history` lists them
     #[arg(required_unless_present = "only")]
     revision: Option<Revision>,
-    /// Undo only this revision, if its object has not changed since
+    /// Undo only this revision, if its objects have not changed since
     #[arg(long, value_name = "REVISION", conflicts_with = "revision")]
     only: Option<Revision>,
     #[command(flatten)]

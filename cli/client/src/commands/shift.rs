@@ -112,10 +112,16 @@ pub(super) async fn shift(arguments: ShiftArguments) -> Result<Exit, CliError> {
     let key = route_of(service, &written);
     let mut results = apply::WriteBatch::default();
     let is_new = !change.dry_run && written.outcome != WriteOutcome::Unchanged;
+    // `unshift` would drop the weights that an earlier route had, unless clusters state them.
+    let had_weights = written.before.as_deref().is_some_and(|route| !route.metadata.is_stated());
+    let next = match (&arguments.header, had_weights || !written.other_routes.is_empty()) {
+        (Some(_), _) => format!("`rialto unshift {service} --header` ends it"),
+        (None, true) => format!("`rialto revert --only {}` undoes it", written.revision),
+        (None, false) => format!("`rialto unshift {service}` ends it"),
+    };
     results.record(&printer, key, written, change.dry_run)?;
     if is_new && printer.is_table() {
-        let only = if arguments.header.is_some() { " --header" } else { "" };
-        printer.write(&format!("next: `rialto unshift {service}{only}` ends it\n"))?;
+        printer.write(&format!("next: {next}\n"))?;
     }
     results.finish(&client, change, &printer).await
 }

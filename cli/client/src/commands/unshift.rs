@@ -15,6 +15,8 @@ use crate::failure::{CliError, Exit};
 use crate::print::{self, Printer};
 
 /// End a shift: the service itself serves its calls again, nearest cluster first
+///
+/// It removes all weights. To return to the weights before a shift, use `rialto revert --only`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:

@@ -75,6 +75,12 @@ impl Permissions {
             self.check_change(state, &put.resource.key(), Some(&put.resource))?;
         } else if let Action::Delete { key, .. } = &action {
             self.check_change(state, key, None)?;
+        } else if let Action::UndoObjects { objects, .. } = &action {
+            let changes = visible.changes_of(revision).iter();
+            for change in changes.filter(|it| objects.iter().any(|(key, _)| *key == it.key)) {
+                let before = change.before.as_deref().cloned().map(Document::into_resource);
+                self.check_change(state, &change.key, before.transpose()?.as_ref())?;
+            }
         } else {
             return Err(self.forbidden(format_args!("{}", action.summary())));
         }

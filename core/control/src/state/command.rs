@@ -185,6 +185,11 @@ pub enum Action {
     Override(Box<Put>),
     /// An override that takes an earlier change back, and so counts as a rollback.
     Undo(Box<Put>),
+    /// Like `RevertObjects` to the revision before `revision`, which changed these objects.
+    UndoObjects {
+        revision: Revision,
+        objects: Vec<(Key, Precondition)>,
+    },
     /// Records where a gateway machine listens.
     PutHost {
         name: InstanceId,
@@ -259,7 +264,9 @@ impl Action {
     pub fn format(&self) -> Format {
         match self {
             Action::ApplyReport(report) => report.format(),
-            Action::PutHost { .. } | Action::ForgetHosts { .. } => Format::NINTH,
+            Action::PutHost { .. } | Action::ForgetHosts { .. } | Action::UndoObjects { .. } => {
+                Format::NINTH
+            }
             Action::CreateToken { spec, .. } if spec.role.grows_fleet() || spec.hosts.is_some() => {
                 Format::NINTH
             }
@@ -315,6 +322,7 @@ impl Action {
             Action::Revert { .. }
                 | Action::RevertObjects { .. }
                 | Action::Undo(_)
+                | Action::UndoObjects { .. }
                 | Action::SteerRollout { order: GoBack { .. } | GiveUp { .. } | Steer(_), .. }
         )
     }
@@ -352,6 +360,7 @@ impl Action {
             }
             Action::FinishUpgrade { .. } => "finish the upgrade".into(),
             Action::Revert { to } | Action::RevertObjects { to, .. } => format!("revert to {to}"),
+            Action::UndoObjects { revision, .. } => format!("undo {revision}"),
             Action::Shift { parent, .. }
             | Action::ShiftClusters { parent, .. }
             | Action::ShiftService { parent, .. } => {

@@ -46,6 +46,21 @@ impl State {
         Ok(effect)
     }
 
+    pub(super) fn undo_objects(
+        &mut self,
+        revision: Revision,
+        objects: &[(Key, Precondition)],
+        at: ApplyContext,
+    ) -> Result<Effect, ApplyError> {
+        let to = previous(revision);
+        let effect = self.checked_revert(|state| state.revert_objects(to, objects, at))?;
+        Ok(Effect { summary: format!("undid {revision}"), ..effect })
+    }
+
+    pub(crate) fn changes_of(&self, revision: Revision) -> &[ObjectChange] {
+        self.history.changes_at(revision)
+    }
+
     /// The first change after `revision` of each object that a revert could change.
     pub(crate) fn first_changes_after(
         &self,
@@ -153,10 +168,56 @@ impl State {
         }
     }
 
-    /// The write that undoes only the change made at `revision`. The object must not have changed
-    /// since. During an upgrade it is a plain put or delete, which nodes of every release apply.
+    /// The write that undoes only the changes made at `revision`. Their objects must not have
+    /// changed since. During an upgrade it is a plain put or delete, which every release applies.
     pub fn plan_undo(&self, revision: Revision) -> Result<Action, Problem> {
-        let change = self.single_change(revision)?;
+        let changes = self.undoable_changes(revision)?;
+        let mut objects = Vec::new();
+        for change in &changes {
+            objects.push((change.key.clone(), self.check_unchanged(change, revision)?));
+        }
+        // A put would give a deleted object a new age, and the older object wins a conflict.
+        let needs_history = changes.len() > 1 || changes.iter().any(|it| it.after.is_none());
+        let has_history =
+            self.agreed >= Format::NINTH && previous(revision) >= self.history.oldest_revision();
+        if needs_history && has_history {
+            for before in changes.iter().filter_map(|change| change.before.as_deref()) {
+                self.check_restorable(&before.clone().into_resource()?)?;
+            }
+            return Ok(Action::UndoObjects { revision, objects });
+        }
+        let ([change], [(key, precondition)]) = (&changes[..], &objects[..]) else {
+            return Err(not_one_object(revision, changes.len()));
+        };
+        let precondition = *precondition;
+        match change.before.as_deref().cloned() {
+            Some(before) => {
+                let resource = before.into_resource()?;
+                self.check_not_stated(key)?;
+                Ok(self.undo_action(Put { resource, precondition, fresh_issuer: None }))
+            }
+            None => Ok(Action::Delete { key: key.clone(), precondition }),
+        }
+    }
+
+    /// The checks of a put that a revert leaves out, or turns into warnings.
+    fn check_restorable(&self, resource: &Resource) -> Result<(), Problem> {
+        let key = resource.key();
+        let current = self.objects.get(&key);
+        self.check_not_stated(&key)?;
+        if current.is_none() {
+            self.check_quota(key.kind)?;
+        }
+        (KindRules::of(key.kind).check_write)(self, resource)?;
+        Ok(self.check_budget(resource, current)?)
+    }
+
+    /// The precondition that the object is still as the change left it.
+    fn check_unchanged(
+        &self,
+        change: &ObjectChange,
+        revision: Revision,
+    ) -> Result<Precondition, Problem> {
         let current = self.objects.get(&change.key);
         let left = change.after.as_deref().cloned().map(Document::into_resource).transpose()?;
         let is_unchanged = match (current, &left) {
@@ -174,15 +235,7 @@ impl State {
             return Err(Problem::new(Code::Conflict, text).with_hint(hint));
         }
         let version = current.and_then(|current| current.metadata.resource_version);
-        let precondition = version.map_or(Precondition::IfNoneMatch, Precondition::IfMatch);
-        match change.before.as_deref().cloned() {
-            Some(before) => {
-                let resource = before.into_resource()?;
-                self.check_not_stated(&change.key)?;
-                Ok(self.undo_action(Put { resource, precondition, fresh_issuer: None }))
-            }
-            None => Ok(Action::Delete { key: change.key.clone(), precondition }),
-        }
+        Ok(version.map_or(Precondition::IfNoneMatch, Precondition::IfMatch))
     }
 
     /// The write that takes a change or a shift back.
@@ -194,8 +247,8 @@ impl State {
         }
     }
 
-    /// The only object change of a revision, if it can be undone.
-    fn single_change(&self, revision: Revision) -> Result<&ObjectChange, Problem> {
+    /// The changes of a revision, without those of stated objects, if they can be undone.
+    fn undoable_changes(&self, revision: Revision) -> Result<Vec<&ObjectChange>, Problem> {
         let oldest = self.history.oldest_revision();
         if revision > self.newest_revision() {
             return Err(ApplyError::RevisionUnknown { revision, newest: self.revision }.into());
@@ -211,20 +264,28 @@ impl State {
             let hint = "change it in those clusters; `rialto unshift` ends a shift";
             return refuse(format!("undo skips {}, which clusters state", change.key), hint);
         }
-        let [change] = changes[..] else {
-            let objects = changes.len();
-            let hint = "`rialto history REVISION` shows what a revision changed; `rialto revert` \
-                 reverts everything after a revision";
-            return refuse(format!("{revision} changed {objects} objects, not one"), hint);
+        let is_permanent = |change: &&&ObjectChange| {
+            let is_cluster_itself = change.key.kind == Kind::Cluster
+                && (change.before.is_none() || change.after.is_none());
+            is_cluster_itself || !change.key.kind.is_writable()
         };
-        let is_cluster_itself =
-            change.key.kind == Kind::Cluster && (change.before.is_none() || change.after.is_none());
-        if is_cluster_itself || !change.key.kind.is_writable() {
+        if let Some(change) = changes.iter().find(is_permanent) {
             let hint = "delete it manually, or join it again";
             return refuse(format!("undo cannot create or delete {}", change.key), hint);
         }
-        Ok(change)
+        Ok(changes)
     }
+}
+
+fn previous(revision: Revision) -> Revision {
+    Revision::new(revision.epoch, revision.index.saturating_sub(1))
+}
+
+fn not_one_object(revision: Revision, count: usize) -> Problem {
+    let hint = "`rialto history REVISION` shows what a revision changed; `rialto revert` reverts \
+         everything after a revision";
+    let text = format!("{revision} changed {count} objects, not one");
+    Problem::new(Code::NotSupported, text).with_hint(hint)
 }
 
 impl Effect {
