@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use crate::limits;
 use rialto_types::duration;
-use rialto_types::id::InstanceId;
+use rialto_types::id::{FederationName, InstanceId};
 use rialto_wire::control_plane::local_address_for;
 use rialto_wire::identity::CertificateFiles;
 use rialto_wire::otlp::OtlpCollector;
@@ -24,6 +24,8 @@ pub struct Config {
     /// The node's name, unique in the federation.
     #[serde(default = "id_default")]
     pub id: InstanceId,
+    /// The name that the web UI and `rialto status` show. Use the same value on every node.
+    pub federation_name: Option<FederationName>,
     /// The gRPC (mutual TLS) listener for agents, gateways, DNS proxies and other nodes.
     #[serde(default = "listen_default")]
     pub listen: SocketAddr,

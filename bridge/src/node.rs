@@ -15,7 +15,7 @@ use rialto_types::api::MemberRole;
 use rialto_types::api::upgrade::Upgrade;
 use rialto_types::error::{Code, Problem};
 use rialto_types::finding::Finding;
-use rialto_types::id::InstanceId;
+use rialto_types::id::{FederationName, InstanceId};
 use rialto_types::object::{Key, Resource};
 use rialto_types::rbac::UserInfo;
 use rialto_wire::identity::now;
@@ -36,6 +36,7 @@ use crate::watch_permits::WatchPermit;
 #[derive(Debug)]
 pub(crate) struct Node {
     pub(crate) id: InstanceId,
+    pub(crate) federation_name: Option<FederationName>,
     /// The address at which clusters reach any node, if there is one.
     pub(crate) shared_address: Option<String>,
     pub(crate) store: Store,

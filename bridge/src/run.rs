@@ -249,6 +249,7 @@ fn start_node(
         .context("this node cannot start")?;
     Ok(Arc::new(Node {
         id: config.id.clone(),
+        federation_name: config.federation_name.clone(),
         shared_address: config.shared_address(),
         token_finding: watch::Sender::default(),
         audit_finding: watch::Sender::default(),

@@ -65,6 +65,7 @@ impl DemoFiles {
         let name = bridge_name(host);
         let mut config = json!({
             "id": name,
+            "federationName": "Bookstore demo",
             "listen": plan.bridge(host),
             "rest": plan.rest(host),
             "admin": plan.bridge_admin(host),

@@ -18,7 +18,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::error::Problem;
-use crate::id::{ClusterName, InstanceId, Revision, Timestamp};
+use crate::id::{ClusterName, FederationName, InstanceId, Revision, Timestamp};
 use crate::object::{Document, Key};
 use crate::resource::cluster::{ContactState, SubscriberStatus};
 
@@ -179,6 +179,9 @@ impl Convergence {
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "Status")]
 pub struct FederationStatus {
+    /// The `federationName` of the control plane node that responded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<FederationName>,
     pub revision: Revision,
     pub members: Vec<MemberStatus>,
     pub clusters: Vec<ClusterSummary>,

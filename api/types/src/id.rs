@@ -155,6 +155,17 @@ text_id!(
     InstanceId, "instance id", LABEL, is_label, LABEL_PATTERN
 );
 text_id!(
+    /// What people call a federation, such as `Acme production`. It identifies nothing.
+    FederationName,
+    "federation name",
+    "1 to 63 letters, digits, spaces or ASCII punctuation marks, without a space at either end",
+    |text| {
+        (1..=63).contains(&text.chars().count())
+            && text.trim() == text
+            && text.chars().all(|c| c.is_alphanumeric() || c.is_ascii_punctuation() || c == ' ')
+    }
+);
+text_id!(
     /// An availability zone, as in the label `topology.kubernetes.io/zone`.
     ZoneName,
     "zone",

@@ -62,7 +62,8 @@ impl StatusApi for DiagnosticsService {
     /// Works without a leader, which is when the status is needed most.
     async fn status(&self, user: &UserInfo) -> FederationStatus {
         let (visibility, gathered) = self.gather_liveness(user).await;
-        federation_status(&visibility.state(), &gathered)
+        let name = self.node.federation_name.clone();
+        FederationStatus { name, ..federation_status(&visibility.state(), &gathered) }
     }
 
     async fn check(&self, user: &UserInfo) -> ApiResult<CheckReport> {

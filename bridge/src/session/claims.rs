@@ -74,6 +74,7 @@ impl SessionClaims {
             expires_at: self.expires,
             csrf: self.csrf.clone(),
             federation: federation.unwrap_or_default(),
+            federation_name: node.federation_name.clone(),
             version: env!("CARGO_PKG_VERSION").to_string(),
         }
     }

@@ -21,9 +21,8 @@ pub fn federation(
 ) -> FederationStatus {
     let mut warnings = unsettled.to_vec();
     if !members.iter().any(|member| member.role == MemberRole::Leader) {
-        let text =
-            "no control plane node reports that it is the leader: configuration cannot be changed";
-        warnings.push(text.into());
+        let text = "no control plane node reports that it is the leader";
+        warnings.push(format!("{text}: configuration cannot be changed"));
     }
     warnings.extend(liveness::outdated_warnings(&liveness.subscribers, state.format()));
     let clusters = state.clusters().map(|view| {
@@ -42,6 +41,7 @@ pub fn federation(
         }
     });
     FederationStatus {
+        name: None,
         revision: state.revision(),
         members,
         clusters: clusters.collect(),

@@ -68,8 +68,8 @@ ipFamily: ""
 # A log level, or directives such as `info,rialto_bridge=debug`.
 log: info
 
-# Extra node configuration (docs/reference/configuration.md): `auditLog`, `otlp`, `prometheus`,
-# `certificateLifetime` and `certificateGrace`. Only /var/lib/rialto is writable.
+# Extra node configuration (docs/reference/configuration.md): `federationName`, `auditLog`, `otlp`,
+# `prometheus`, `certificateLifetime` and `certificateGrace`. Only /var/lib/rialto is writable.
 settings: {}
 # A Secret in the release's namespace that is mounted at /run/rialto-secret, for `headersFile` and
 # `caFile` in `settings`.

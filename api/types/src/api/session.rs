@@ -5,7 +5,7 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::id::Timestamp;
+use crate::id::{FederationName, Timestamp};
 
 /// Sign-in credentials. Set exactly one field.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -35,8 +35,11 @@ pub struct BrowserSession {
     pub expires_at: Timestamp,
     /// The CSRF token. Cookie-authenticated writes must send it in `X-Rialto-CSRF`.
     pub csrf: String,
-    /// The federation's id, shown in the web UI's header.
+    /// The federation's id.
     pub federation: String,
+    /// The federation's name, if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub federation_name: Option<FederationName>,
     /// The release of the control plane node that responded.
     pub version: String,
 }

@@ -68,7 +68,9 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
 }
 
 fn render(status: &FederationStatus, health: Option<&Health>, style: Style) -> String {
-    let mut text = render_members(&status.members);
+    let name = status.name.as_ref().map(|name| style.heading(&format!("federation {name}")));
+    let mut text = name.map(|name| name + "\n\n").unwrap_or_default();
+    text.push_str(&render_members(&status.members));
     text.push('\n');
     if status.clusters.is_empty() {
         text.push_str("no cluster yet; apply a Cluster, then `rialto join token --cluster NAME`\n");

@@ -35,6 +35,7 @@ fn a_write_needs_the_csrf_token_and_a_matching_origin() {
         expires_at: Default::default(),
         csrf: "s3cret".into(),
         federation: String::new(),
+        federation_name: None,
         version: String::new(),
     };
     let uri: Uri = "/api/v1/clusters/east:drain".parse().expect("a path");

@@ -48,6 +48,13 @@ fn status_shows_the_whole_federation_on_one_screen() {
 }
 
 #[test]
+fn the_name_of_the_federation_comes_first() {
+    let status = FederationStatus { name: "Acme production".parse().ok(), ..status() };
+    let text = render(&status, None, Style { colour: false });
+    assert!(text.starts_with("federation Acme production\n\nMEMBER"), "{text}");
+}
+
+#[test]
 fn gateways_of_unknown_liveness_are_not_counted_as_dead() {
     let mut status = status();
     status.clusters[0].gateways_live = 0;
