@@ -5,6 +5,7 @@ pub mod backup;
 pub mod catalog;
 pub mod check;
 pub mod command;
+mod csv;
 pub mod fault;
 pub mod plan;
 pub mod rotation;

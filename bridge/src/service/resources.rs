@@ -10,7 +10,7 @@ use rialto_control::rbac::Permissions;
 use rialto_control::state::command::{Action, Put};
 use rialto_control::state::{ApplyError, Command, State, Success};
 use rialto_control::statement_sync;
-use rialto_insight::access_review::matches_filter;
+use rialto_insight::view::changes::{check_filter, matches_filter};
 use rialto_insight::visibility::Visibility;
 use rialto_rest::server::{ApiResult, PageRequest, ResourceApi, WatchBatch, WriteContext};
 use rialto_types::api::access_review::{AccessGain, HistoryFilter};
@@ -212,8 +212,10 @@ impl ResourceApi for ResourceService {
         filter: HistoryFilter,
         count: usize,
     ) -> ApiResult<History> {
+        check_filter(&filter)?;
         self.node.read_barrier().await?;
-        Ok(self.node.visibility(user).find_history(count, |entry| matches_filter(entry, &filter)))
+        let (visibility, state) = (self.node.visibility(user), self.node.store.copy());
+        Ok(visibility.find_history(count, |entry| matches_filter(&state, entry, &filter)))
     }
 
     async fn revert(

@@ -41,6 +41,8 @@ pub(crate) const WARNINGS_SHOWN_MAX: usize = 20;
 pub(crate) const WATCH_RECONNECT_DELAY: Duration = Duration::from_secs(1);
 /// Pairs of clusters that `status` lists for each transport: two lines of a terminal.
 pub(crate) const STATUS_PAIRS_MAX: usize = 8;
+/// Entries that `history` shows by default: one screen.
+pub(crate) const HISTORY_SHOWN: usize = 20;
 /// How many of an object's changes `describe` shows, and how many history entries it searches.
 pub(crate) const DESCRIBE_CHANGES_MAX: usize = 5;
 pub(crate) const DESCRIBE_LOOK_BACK_MAX: usize = 200;

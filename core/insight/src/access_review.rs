@@ -5,7 +5,6 @@
 //! - `calls`, `matrix`: who may call a service, by the rules of [`rialto_routing::authorize`]
 //! - `catalog`, `operations`: a service's API, and who may call each of its operations
 //! - `gains`: whom a change newly allows, by the same rules
-//! - `history`: who changed an object
 //!
 //! An answer names only objects and people that the asking user may read. The exceptions are the
 //! callers of their own services, and those who could grant them a permission.
@@ -16,7 +15,6 @@ mod catalog;
 mod gains;
 mod grantors;
 mod grants;
-mod history;
 mod identity;
 mod matrix;
 mod operations;
@@ -35,7 +33,6 @@ use rialto_types::rbac::UserInfo;
 
 pub(crate) use calls::denied_today;
 pub use gains::gains;
-pub use history::matches_filter;
 
 /// One user who asks about one state.
 #[derive(Debug)]

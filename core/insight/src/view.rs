@@ -50,7 +50,6 @@ pub(crate) use access::{
 pub use caller_history::{CallerHistory, RefusedCallers};
 pub use catalog::Catalog;
 pub use changes::changes;
-pub(crate) use changes::subjects as changed_subjects;
 pub use cluster::ClusterPageQuery;
 pub use federation::FederationView;
 pub use findings::clock_skew;

@@ -68,7 +68,7 @@ putServiceAlias deleteServiceAlias         -  -  -  -  -   -       -        -  -
 putExternalService deleteExternalService   -  -  -  -  -   -       -        -  -  -  x
 
 whoAmI canI listGrantableRoles             x  x  x  x  x   x       x        x  x  x  x
-getHistory viewChanges                     x  x  x  x  x   x       x        x  x  x  x
+getHistory exportHistory viewChanges       x  x  x  x  x   x       x        x  x  x  x
 getConvergence followViews                 x  x  x  x  x   x       x        x  x  x  x
 revertRevision                             x  -  -  x  -   x       x        -  x  -  x
 getStatus check                            -  -  x  x  x   x       x        x  x  x  x

@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::http::HeaderMap;
-use axum::http::header::{IF_MATCH, IF_NONE_MATCH, USER_AGENT};
+use axum::http::header::{CONTENT_TYPE, IF_MATCH, IF_NONE_MATCH, USER_AGENT};
 use axum::response::IntoResponse as _;
 use axum::{Extension, Json};
 use futures::stream::BoxStream;
@@ -289,10 +289,8 @@ pub(super) async fn history(
     caller: Principal,
     headers: HeaderMap,
 ) -> HandlerResult<Json<History>> {
-    let HistoryQuery { limit, kind, namespace, name, actor } = query;
-    let filter = HistoryFilter { kind, namespace, name, actor };
-    let count = limit.unwrap_or(limits::REST_HISTORY_DEFAULT);
-    let mut history = api.history(&caller.user, filter, count).await?;
+    let count = query.limit.unwrap_or(limits::REST_HISTORY_DEFAULT);
+    let mut history = api.history(&caller.user, query.into_filter(), count).await?;
     // The command lines of earlier releases send no `User-Agent`, and fail on a kind that they do
     // not know. They still show the entry's summary.
     if !headers.contains_key(USER_AGENT) {
@@ -301,6 +299,16 @@ pub(super) async fn history(
         }
     }
     Ok(Json(history))
+}
+
+pub(super) async fn history_csv(
+    api: Backend,
+    StrictQuery(query): StrictQuery<HistoryQuery>,
+    caller: Principal,
+) -> HandlerResult {
+    let count = query.limit.unwrap_or(limits::HISTORY_RETAINED_MAX);
+    let history = api.history(&caller.user, query.into_filter(), count).await?;
+    Ok(([(CONTENT_TYPE, "text/csv; charset=utf-8")], history.to_csv()).into_response())
 }
 
 pub(super) async fn revision_action(

@@ -3,11 +3,13 @@
 use axum::extract::{FromRequestParts, Query};
 use axum::http::Uri;
 use axum::http::request::Parts;
+use rialto_types::api::access_review::HistoryFilter;
 use rialto_types::error::{Code, Problem};
-use rialto_types::id::{Namespace, ResourceName, Revision};
+use rialto_types::id::{Namespace, ResourceName, Revision, Timestamp};
 use rialto_types::object::Kind;
 use rialto_types::rbac::UserInfo;
 use rialto_types::resource::statement::{Handover, STATED_KINDS};
+use rialto_types::view::changes::ActorFilter;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -173,7 +175,7 @@ impl<S: Sync> FromRequestParts<S> for ObjectWrite {
 #[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub(super) struct HistoryQuery {
-    /// Newest revisions to show; 50 by default.
+    /// Newest revisions to show; by default 50, and all in CSV.
     #[schemars(range(max = usize::MAX))]
     pub(super) limit: Option<usize>,
     /// Only changes of this kind. Those of a Service are those of its exports, routes and policies.
@@ -184,6 +186,21 @@ pub(super) struct HistoryQuery {
     pub(super) name: Option<ResourceName>,
     /// Only entries of this actor, such as `user:NAME` or `token:NAME`.
     pub(super) actor: Option<String>,
+    /// `people` leaves out automatic changes, sign-ins and backups.
+    pub(super) by: Option<ActorFilter>,
+    /// Words that must all occur in the actor, summary, reason, refusal, revision or objects.
+    pub(super) search: Option<String>,
+    /// Only entries at or after this time (RFC 3339).
+    pub(super) since: Option<Timestamp>,
+    /// Only entries before this time (RFC 3339).
+    pub(super) until: Option<Timestamp>,
+}
+
+impl HistoryQuery {
+    pub(super) fn into_filter(self) -> HistoryFilter {
+        let Self { limit: _, kind, namespace, name, actor, by, search, since, until } = self;
+        HistoryFilter { kind, namespace, name, actor, by, search, since, until }
+    }
 }
 
 /// Parameters of convergence.

@@ -210,6 +210,11 @@ fn action_routes(routes: &mut ApiRoutes) {
         .query::<HistoryQuery>()
         .response::<History>(200);
     routes.add(objects::history, Requirement::SignIn, operation);
+    let operation = read_op("/api/v1/history.csv", "exportHistory")
+        .summary("Lists changes as CSV, newest first.")
+        .query::<HistoryQuery>()
+        .text_response(200, "text/csv");
+    routes.add(objects::history_csv, Requirement::SignIn, operation);
 }
 
 fn status_routes(routes: &mut ApiRoutes) {

@@ -9,6 +9,7 @@ use crate::object::{Key, Kind, Permission, RoleKind, RoleRule};
 use crate::rbac::{Location, Scope, Verb};
 use crate::resource::direct_access::DirectAccessByCluster;
 use crate::resource::policy::AccessAction;
+use crate::view::changes::ActorFilter;
 
 /// The authenticated user, and everything that they are granted.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -285,6 +286,10 @@ pub struct HistoryFilter {
     pub namespace: Option<Namespace>,
     pub name: Option<ResourceName>,
     pub actor: Option<String>,
+    pub by: Option<ActorFilter>,
+    pub search: Option<String>,
+    pub since: Option<Timestamp>,
+    pub until: Option<Timestamp>,
 }
 
 /// Calls to a service that a change newly allows.

@@ -26,6 +26,15 @@ pub struct ChangesQuery {
     /// Only changes that affect this object: `KIND/NAME` or `KIND/NAMESPACE/NAME`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub subject: Option<String>,
+    /// Words that must all occur in the actor, summary, reason, refusal, revision or objects.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub search: Option<String>,
+    /// Only entries at or after this time (RFC 3339).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub since: Option<Timestamp>,
+    /// Only entries before this time (RFC 3339).
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub until: Option<Timestamp>,
 }
 
 /// Filters changes by actor.

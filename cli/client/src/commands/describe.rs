@@ -161,7 +161,8 @@ async fn describe_at(
 ) -> Result<Exit, CliError> {
     let object = client.get_at(key, Some(at)).await?;
     let Key { kind, namespace, name } = key.clone();
-    let filter = HistoryFilter { kind: Some(kind), namespace, name: Some(name), actor: None };
+    let filter =
+        HistoryFilter { kind: Some(kind), namespace, name: Some(name), ..HistoryFilter::default() };
     let history = client.find_history(&filter, limits::HISTORY_ENTRIES_MAX).await?;
     let earlier = history.items.into_iter().filter(|entry| entry.revision <= at);
     let changes: Vec<HistoryEntry> = earlier.take(limits::DESCRIBE_CHANGES_MAX).collect();

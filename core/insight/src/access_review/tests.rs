@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::limits;
+use crate::view::changes::matches_filter;
 
 fn key(kind: Kind, name: &str) -> Key {
     let (namespace, name) = name.split_once('/').map_or((None, name), |it| (Some(it.0), it.1));
@@ -303,9 +304,13 @@ fn the_history_is_filtered_by_object_and_actor() {
             namespace,
             name: Some(name),
             actor: Some(actor.into()),
+            ..HistoryFilter::default()
         };
         let entries = fixture.state.history_entries();
-        entries.filter(|entry| matches_filter(entry, &filter)).map(|it| it.revision).collect()
+        entries
+            .filter(|entry| matches_filter(&fixture.state, entry, &filter))
+            .map(|it| it.revision)
+            .collect()
     };
     assert_eq!(find(Kind::AccessPolicy, "books/reviews-allow", "token:admin"), [changed]);
     assert_eq!(find(Kind::Service, "books/reviews", "token:admin"), [changed]);
@@ -473,9 +478,10 @@ fn the_three_questions_with_50_clusters_and_2000_services() {
     });
     assert_eq!(callers.expect("exists").rules[0].callers, "workspace team-7 (namespace ns-7)");
     let Key { kind, namespace, name } = key(Kind::Service, "ns-7/service-3");
-    let filter = HistoryFilter { kind: Some(kind), namespace, name: Some(name), actor: None };
+    let filter =
+        HistoryFilter { kind: Some(kind), namespace, name: Some(name), ..HistoryFilter::default() };
     let changes = timed("who changed", || {
-        state.history_entries().filter(|entry| matches_filter(entry, &filter)).count()
+        state.history_entries().filter(|entry| matches_filter(state, entry, &filter)).count()
     });
     assert_eq!(changes, 1);
     let asked = "write AccessPolicy namespace:ns-7";

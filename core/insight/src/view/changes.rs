@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rialto_control::saturate::millis;
 use rialto_control::state::State;
+use rialto_types::api::access_review::HistoryFilter;
 use rialto_types::api::command;
 use rialto_types::api::{HistoryEntry, ObjectChange};
 use rialto_types::error::{Code, Problem};
@@ -13,6 +14,8 @@ use rialto_types::view::Ref;
 use rialto_types::view::changes::{ActorFilter, ChangeLine, ChangesQuery, ChangesView, Undo};
 use serde_json::Value;
 
+use super::services::check_search;
+use super::text::has_words;
 use crate::limits;
 
 /// One page of the history. `diff` renders the change of one object.
@@ -29,10 +32,18 @@ pub fn changes(
         return Err(problem.with_field("limit").with_expected(expected));
     }
     let subject = query.subject.as_deref().map(parse_subject).transpose()?;
+    let filter = HistoryFilter {
+        by: Some(query.by),
+        search: query.search.clone(),
+        since: query.since,
+        until: query.until,
+        ..HistoryFilter::default()
+    };
+    check_filter(&filter)?;
     let matches = |entry: &&HistoryEntry| {
         query.before.is_none_or(|before| entry.revision < before)
             && query.after.is_none_or(|after| entry.revision > after)
-            && (query.by == ActorFilter::All || is_write_by_user(state, entry))
+            && matches_filter(state, entry, &filter)
             && subject.as_ref().is_none_or(|subject| subjects(entry).contains(subject))
     };
     let mut entries = state.history_entries().filter(matches).take(limit + 1);
@@ -46,6 +57,38 @@ pub fn changes(
     }
     let more = entries.next().is_some();
     Ok(ChangesView { items, more, oldest: state.oldest_revision(), revision: state.revision() })
+}
+
+pub fn check_filter(filter: &HistoryFilter) -> Result<(), Problem> {
+    check_search(filter.search.as_deref().unwrap_or_default())
+}
+
+/// Whether the entry matches every field of the filter. The change of an export, a route or a
+/// policy also counts as a change of the services that it names.
+pub fn matches_filter(state: &State, entry: &HistoryEntry, filter: &HistoryFilter) -> bool {
+    let HistoryFilter { kind, namespace, name, actor, by, search, since, until } = filter;
+    let is_wanted = |subject: &Ref| {
+        kind.is_none_or(|kind| subject.kind == kind.as_str())
+            && (namespace.is_none() || subject.namespace == *namespace)
+            && name.as_ref().is_none_or(|name| subject.name == name.as_str())
+    };
+    let is_any_object = kind.is_none() && namespace.is_none() && name.is_none();
+    since.is_none_or(|since| entry.time >= since)
+        && until.is_none_or(|until| entry.time < until)
+        && actor.as_ref().is_none_or(|actor| *actor == entry.actor)
+        && (*by != Some(ActorFilter::People) || is_write_by_user(state, entry))
+        && (is_any_object || subjects(entry).iter().any(is_wanted))
+        && search.as_ref().is_none_or(|search| has_words(&searched_text(entry), search))
+}
+
+fn searched_text(entry: &HistoryEntry) -> String {
+    let mut parts = vec![entry.revision.to_string(), entry.actor.clone(), entry.summary.clone()];
+    parts.extend(entry.reason.clone());
+    parts.extend(entry.refused.iter().map(|text| format!("refused {text}")));
+    parts.extend(subjects(entry).into_iter().map(|Ref { kind, namespace, name, .. }| {
+        format!("{kind} {}/{name}", namespace.as_ref().map_or("", Namespace::as_str))
+    }));
+    parts.join(" ")
 }
 
 /// The newest changes that `wanted` accepts, without diffs.
@@ -119,7 +162,7 @@ fn undo(state: &State, entry: &HistoryEntry) -> Option<Undo> {
 }
 
 /// The objects that an entry changed, and the services that they referred to before or after.
-pub(crate) fn subjects(entry: &HistoryEntry) -> BTreeSet<Ref> {
+fn subjects(entry: &HistoryEntry) -> BTreeSet<Ref> {
     let mut subjects = BTreeSet::new();
     for change in &entry.changes {
         subjects.insert(Ref::from(&change.key));

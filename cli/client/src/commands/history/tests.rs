@@ -1,8 +1,31 @@
+use std::time::Duration;
+
 use expect_test::expect;
 use rialto_types::api::{History, HistoryEntry};
 use rialto_types::id::{Revision, Timestamp};
 
-use super::{table, user_changes};
+use super::{DAY_SECONDS, parse_time, table, user_changes};
+
+#[test]
+fn a_time_is_an_age_a_date_or_exact() {
+    let now: Timestamp = "2026-03-10T12:00:00Z".parse().expect("a time");
+    let cases = [
+        ("90m", Some("2026-03-10T10:30:00.000Z")),
+        ("7d", Some("2026-03-03T12:00:00.000Z")),
+        ("999999d", Some("1970-01-01T00:00:00.000Z")),
+        ("2026-02-28", Some("2026-03-01T00:00:00.000Z")),
+        ("2026-03-01T09:00:00+01:00", Some("2026-03-01T08:00:00.000Z")),
+        ("yesterday", None),
+        ("2026-13-01", None),
+        ("-1d", None),
+        ("", None),
+    ];
+    for (text, expected) in cases {
+        let found = parse_time(text, Duration::from_secs(DAY_SECONDS), now);
+        let found = found.ok().map(|time| time.to_string());
+        assert_eq!(found.as_deref(), expected, "{text}");
+    }
+}
 
 #[test]
 fn a_rejected_change_is_shown_as_rejected() {

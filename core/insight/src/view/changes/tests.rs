@@ -42,6 +42,35 @@ fn sign_ins_and_refusals_are_not_recent_changes() {
     assert_eq!(second(ActorFilter::All), "signed in");
 }
 
+#[test]
+fn changes_are_searched_and_filtered_by_time() {
+    let mut fixture = StateFixture::default();
+    fixture.run("bootstrap 1 demo");
+    let mut times = Vec::new();
+    for (user, cluster) in [("ada", "east"), ("bob", "west"), ("ada", "north")] {
+        fixture.now.unix_ms += 3_600_000;
+        fixture.run(&format!("put Cluster {cluster} {{}}"));
+        let summary = format!("{user} looked at {cluster}");
+        fixture.apply(Action::Audit { summary, refused: None });
+        let entries = fixture.state.history_entries();
+        times.push(entries.take(2).map(|entry| entry.time).min());
+    }
+    let count = |search: &str, since: Option<Timestamp>, until: Option<Timestamp>| {
+        let query =
+            ChangesQuery { search: Some(search.into()), since, until, ..Default::default() };
+        changes(&fixture.state, &query, fixture.now, |_| String::new())
+            .map(|it| it.items.len())
+            .ok()
+    };
+    assert_eq!(count("LOOKED  ada", None, None), Some(2));
+    assert_eq!(count("cluster west", None, None), Some(1));
+    assert_eq!(count("ada west", None, None), Some(0));
+    assert_eq!(count("looked", times[1], None), Some(2));
+    assert_eq!(count("", times[1], times[2]), Some(2));
+    assert_eq!(count("", times[2], times[1]), Some(0));
+    assert_eq!(count(&"x".repeat(limits::VIEW_SEARCH_BYTES_MAX + 1), None, None), None);
+}
+
 /// The names of the services that a document with this spec refers to.
 fn services(kind: Kind, spec: &Value) -> Vec<String> {
     let metadata = json!({"namespace": "books", "name": "example"});
