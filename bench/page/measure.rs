@@ -23,8 +23,12 @@ pub(crate) async fn run(bridge: &Bridge, plan: &Plan, count: usize) -> anyhow::R
         "clusters".into(),
         format!("clusters/{}", plan.clusters[0].name),
         "topology".into(),
-        "topology?group=none".into(),
+        "map".into(),
+        format!("map?cluster={}", plan.clusters[0].name),
+        format!("map?namespace={namespace}"),
+        format!("map?service={namespace}/{name}"),
         "changes".into(),
+        "changes?search=workspace+team".into(),
     ];
     let mut table = format!("{:<52} {:>9} {:>9} {:>9}\n", "view", "p50 ms", "p95 ms", "KiB");
     let mut tick = tokio::time::interval(Duration::from_millis(1_050));

@@ -226,6 +226,7 @@ impl Views {
             ViewQuery::Topology(query) => {
                 ViewResponse::Topology(Box::new(picture.topology(query)?))
             }
+            ViewQuery::Map(query) => ViewResponse::Map(Box::new(picture.map(query)?)),
             ViewQuery::Changes(query) => {
                 let found = changes(state, query, now(), diff::of_change)?;
                 ViewResponse::Changes(Box::new(found))

@@ -1,7 +1,7 @@
 //! The views of the web UI. The server evaluates, aggregates and sorts them.
 //!
 //! - [`ViewQuery`]: selects a view by its path and parameters
-//! - [`overview`], [`services`], [`service`], [`clusters`], [`topology`], [`changes`]: responses
+//! - [`overview`], [`services`], [`service`], [`clusters`], [`map`], [`changes`]: responses
 //!
 //! Ages are in milliseconds at the time of the response. Unknown values are `unknown` or absent,
 //! never zero.
@@ -15,6 +15,7 @@ use crate::object::{Key, Kind};
 pub mod changes;
 pub mod clusters;
 pub mod diagnosis;
+pub mod map;
 pub mod overview;
 pub mod service;
 pub mod services;
@@ -143,6 +144,7 @@ pub enum ViewQuery {
     Clusters(clusters::ClustersQuery),
     Cluster(ClusterName, clusters::ClustersQuery),
     Topology(topology::TopologyQuery),
+    Map(map::MapQuery),
     Changes(changes::ChangesQuery),
 }
 
@@ -156,6 +158,7 @@ pub enum ViewResponse {
     Clusters(Box<clusters::Clusters>),
     Cluster(Box<clusters::ClusterPage>),
     Topology(Box<topology::Topology>),
+    Map(Box<map::MapView>),
     Changes(Box<changes::ChangesView>),
 }
 

@@ -31,6 +31,18 @@ pub(crate) const VIEW_UNGROUPED_SERVICES_MAX: usize = 200;
 pub(crate) const VIEW_TOPOLOGY_SERVICES_MAX: usize = 500;
 /// Edges of the map; those with the most requests are kept.
 pub(crate) const VIEW_TOPOLOGY_EDGES_MAX: usize = 1_000;
+/// Nodes above which the map groups services by namespace, then by cluster: about one screen.
+pub(crate) const MAP_UNGROUPED_MAX: usize = 30;
+/// Nodes of the map for what is selected, and for its neighbours: about two screens together.
+pub(crate) const MAP_NODES_MAX: usize = 50;
+pub(crate) const MAP_NEIGHBOURS_MAX: usize = 24;
+/// Edges of the map; more cannot be told apart.
+pub(crate) const MAP_EDGES_MAX: usize = 80;
+/// Links that are listed with the map: all those between eight clusters.
+pub(crate) const MAP_LINKS_MAX: usize = 56;
+/// Problems that are listed beside the map, and how many of them may be clusters or links.
+pub(crate) const MAP_PROBLEMS_MAX: usize = 10;
+pub(crate) const MAP_CAUSES_MAX: usize = 4;
 /// Callers of one service that are listed.
 pub(crate) const VIEW_CALLERS_MAX: usize = 50;
 /// Changes on a service's page: a rollout of ten steps, and what came before it.

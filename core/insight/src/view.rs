@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  State ────────── Catalog ──┐
-//!  liveness of all nodes ─────┼──▶ FederationView ──▶ overview, services, clusters, topology
+//!  liveness of all nodes ─────┼──▶ FederationView ──▶ overview, services, clusters, the map
 //!  gateways' metrics ─────────┘       └── and the State ──▶ one service, one cluster
 //! ```
 //!
@@ -27,6 +27,7 @@ mod findings;
 mod level;
 mod level_history;
 mod links;
+mod map;
 mod overview;
 mod policies;
 mod route_settings;

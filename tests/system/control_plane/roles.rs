@@ -31,6 +31,7 @@ deleteServiceExport                        -  -  -  x  -   x       -        -  x
 listService listRollouts                   -  x  x  x  x   x       x        x  x  x  x
 getTraffic getPastTraffic                  -  x  x  x  x   x       x        x  x  x  x
 viewOverview viewServices viewTopology     -  x  x  x  x   x       x        x  x  x  x
+viewMap                                    -  x  x  x  x   x       x        x  x  x  x
 listNamespacedService getService           -  x  x  x  x   x       -        x  x  x  x
 viewService explainRequest                 -  x  x  x  x   x       -        x  x  x  x
 explainEdgeRequest                         -  .  .  .  .   .       -        .  .  .  .
@@ -102,12 +103,12 @@ const PUBLIC: &[&str] = &[
 const NAME_BOTH_TEAMS: &str = "listService listRollouts getTraffic viewOverview viewServices \
     viewTopology listCluster getCluster viewCluster drainCluster deleteCluster getHistory \
     viewChanges followViews getStatus getConvergence check revertRevision \
-    getAccessMatrix rehearseOutage";
+    getAccessMatrix rehearseOutage viewMap exportHistory";
 
 /// These must name a service owner's own team, so that an empty response does not pass.
 const NAME_OWN_TEAM: &str = "listService listRollouts getTraffic viewOverview viewServices \
     viewService viewTopology getCluster viewCluster getHistory viewChanges followViews check \
-    explainRequest revertRevision";
+    explainRequest revertRevision viewMap exportHistory";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_operation_follows_the_table_and_names_no_other_team() {

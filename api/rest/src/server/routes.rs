@@ -32,6 +32,7 @@ use rialto_types::resource::tenancy::{ApiTokenIssued, ApiTokenRequest};
 use rialto_types::traffic::{TrafficHistory, TrafficHistoryQuery, TrafficQuery, TrafficSummary};
 use rialto_types::view::changes::{self, ChangesView};
 use rialto_types::view::clusters::{self, ClusterPage, Clusters};
+use rialto_types::view::map::{self, MapView};
 use rialto_types::view::overview::{self, Overview};
 use rialto_types::view::service::{self, ServicePage};
 use rialto_types::view::services::{self, ServicesView};
@@ -381,6 +382,11 @@ fn view_routes(routes: &mut ApiRoutes) {
         .query::<topology::TopologyQuery>()
         .response::<Topology>(200);
     routes.add(views::topology, Anywhere.needs(Read, Kind::Service), operation);
+    let operation = read_op("/api/v1/views/map", "viewMap")
+        .summary("Clusters, namespaces or services and their calls, failing ones first.")
+        .query::<map::MapQuery>()
+        .response::<MapView>(200);
+    routes.add(views::map, Anywhere.needs(Read, Kind::Service), operation);
     let operation = read_op("/api/v1/views/changes", "viewChanges")
         .summary("The history with diffs, newest first.")
         .query::<changes::ChangesQuery>()

@@ -16,7 +16,7 @@ use rialto_types::error::{Code, Problem};
 use rialto_types::object::Kind;
 use rialto_types::rbac::{Location, Scope, UserInfo};
 use rialto_types::view::{
-    self, ViewQuery, changes, clusters, overview, service, services, topology,
+    self, ViewQuery, changes, clusters, map, overview, service, services, topology,
 };
 use serde_json::Value;
 
@@ -161,6 +161,14 @@ pub(super) async fn topology(
     respond(api, caller, ViewQuery::Topology(query)).await
 }
 
+pub(super) async fn map(
+    api: Backend,
+    caller: Principal,
+    StrictQuery(query): StrictQuery<map::MapQuery>,
+) -> HandlerResult {
+    respond(api, caller, ViewQuery::Map(query)).await
+}
+
 pub(super) async fn changes(
     api: Backend,
     caller: Principal,
@@ -172,9 +180,10 @@ pub(super) async fn changes(
 /// What a user must be able to read, and where, to follow a view. The routes declare the same.
 pub(super) fn required_read(query: &ViewQuery) -> Option<(Kind, Option<Location>)> {
     Some(match query {
-        ViewQuery::Overview(_) | ViewQuery::Services(_) | ViewQuery::Topology(_) => {
-            (Kind::Service, None)
-        }
+        ViewQuery::Overview(_)
+        | ViewQuery::Services(_)
+        | ViewQuery::Topology(_)
+        | ViewQuery::Map(_) => (Kind::Service, None),
         ViewQuery::Service(service, _) => {
             (Kind::Service, Some(Location::Namespace(service.namespace.clone())))
         }
@@ -209,6 +218,7 @@ pub(super) fn parse(text: &str) -> Result<ViewQuery, Problem> {
             query::parse(&uri).map(|query| ViewQuery::Cluster(name, query))
         }
         ["topology"] => query::parse(&uri).map(ViewQuery::Topology),
+        ["map"] => query::parse(&uri).map(ViewQuery::Map),
         ["changes"] => query::parse(&uri).map(ViewQuery::Changes),
         _ => return Err(unknown()),
     };

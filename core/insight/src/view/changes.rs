@@ -162,7 +162,7 @@ fn undo(state: &State, entry: &HistoryEntry) -> Option<Undo> {
 }
 
 /// The objects that an entry changed, and the services that they referred to before or after.
-fn subjects(entry: &HistoryEntry) -> BTreeSet<Ref> {
+pub(super) fn subjects(entry: &HistoryEntry) -> BTreeSet<Ref> {
     let mut subjects = BTreeSet::new();
     for change in &entry.changes {
         subjects.insert(Ref::from(&change.key));

@@ -270,7 +270,8 @@ impl NameInterner {
         let other_backend = flow.backend.filter(|backend| Some(*backend) != flow.service);
         let routed = self.service(other_backend);
         let served = self.cluster(flow.to);
-        let backend = if other_backend.is_some() { routed } else { called };
+        // A subset has no row of its own, so its calls count for the service that was called.
+        let backend = routed.or(called);
         let ids = |(from, backend)| (from, backend, served, self.intern_caller(flow.caller));
         GroupKeys {
             called,

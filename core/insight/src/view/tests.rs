@@ -1,4 +1,5 @@
 mod diagnosis;
+mod map;
 mod reports;
 mod show;
 

@@ -234,7 +234,7 @@ fn caption(groups: usize, shown: usize, matched: usize, all: usize, zoom: Zoom) 
 
 /// The most common level of the services, but never healthy while one is failing, or beside a
 /// high error rate. Few requests, or a longer time span, can show one for healthy services.
-fn node_level(services: &LevelCounts, rates: Option<&Rates>) -> Level {
+pub(super) fn node_level(services: &LevelCounts, rates: Option<&Rates>) -> Level {
     let most = most_common_level(services);
     let has_errors = rates.is_some_and(|it| it.error_share >= limits::VIEW_DEGRADED_ERROR_SHARE);
     let impaired = group_level(services).or(has_errors.then_some(Level::Degraded));
@@ -293,11 +293,7 @@ fn edge_gateway_node(
     count: EdgeCount,
     rates: Option<Rates>,
 ) -> TopologyNode {
-    let level = match count.connected {
-        0 => Level::Failing,
-        connected if connected < count.total => Level::Degraded,
-        _ => rates.as_ref().map_or(Level::Healthy, |rates| edge_level(Some(rates))),
-    };
+    let level = edge_gateway_level(count.connected, count.total, rates.as_ref());
     TopologyNode {
         id,
         label: gateway.to_string(),
@@ -312,7 +308,15 @@ fn edge_gateway_node(
     }
 }
 
-fn edge_level(rates: Option<&Rates>) -> Level {
+pub(super) fn edge_gateway_level(connected: usize, total: usize, rates: Option<&Rates>) -> Level {
+    match connected {
+        0 => Level::Failing,
+        _ if connected < total => Level::Degraded,
+        _ => rates.map_or(Level::Healthy, |rates| edge_level(Some(rates))),
+    }
+}
+
+pub(super) fn edge_level(rates: Option<&Rates>) -> Level {
     match rates {
         None => Level::Unknown,
         some => {
@@ -321,7 +325,7 @@ fn edge_level(rates: Option<&Rates>) -> Level {
     }
 }
 
-fn edge_text(rates: Option<&Rates>) -> String {
+pub(super) fn edge_text(rates: Option<&Rates>) -> String {
     let Some(rates) = rates else { return "the gateways that carry it are not reporting".into() };
     let errors = match rates.errors {
         0 => String::new(),

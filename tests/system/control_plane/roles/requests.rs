@@ -10,7 +10,7 @@ use super::teams::{self, Teams};
 use crate::control_plane::rest::{Answer, Bridge};
 
 /// Every view, for the live stream.
-const LIVE_VIEWS: &str = "view=overview&view=services&view=topology&view=clusters\
+const LIVE_VIEWS: &str = "view=overview&view=services&view=topology&view=map&view=clusters\
     &view=clusters/east&view=namespaces/apple-ns/services/apple-web&view=changes";
 
 pub(super) struct Operation {

@@ -78,13 +78,14 @@ impl ViewFixture {
             }
             ["policies", name] => return self.policies(name),
             ["topology", ref query @ ..] => return self.topology(&query.join("&")),
+            ["map", ref query @ ..] => return self.map(&query.join("&")),
             ["changes", ref query @ ..] => return self.changes(&query.join("&")),
             _ => return self.session.run(line),
         }
         String::new()
     }
 
-    fn federation_view(&self) -> FederationView {
+    pub(super) fn federation_view(&self) -> FederationView {
         let catalog = Arc::new(Catalog::new(&self.session.state, &Catalog::default()));
         FederationView::new(catalog, self.liveness.clone(), self.metrics.clone(), self.session.now)
     }
@@ -425,6 +426,35 @@ impl ViewFixture {
             text += &format!("{level} {from} to {to}: {}\n", edge.text);
         }
         text + &map.links.iter().map(link).collect::<String>()
+    }
+
+    fn map(&self, query: &str) -> String {
+        let map = match self.federation_view().map(&parse(query)) {
+            Ok(map) => map,
+            Err(problem) => return problem.to_string(),
+        };
+        let mut text = format!("{:?} of {}\n", map.detail, map.sentence);
+        for node in map.nodes {
+            let level = node.level.map_or("-", |level| level.as_str());
+            let is_group = node.name.is_none() && node.services.total() > 0;
+            let parts = [
+                Some(format!("{} {level}", node.id)),
+                node.is_neighbour.then(|| "neighbour".to_owned()),
+                is_group.then(|| level_counts(&node.services)),
+                node.rates.map(|rates| format!("{:.1}/s", rates.requests_per_second)),
+                node.text,
+            ];
+            text += &format!("  {}\n", parts.into_iter().flatten().collect::<Vec<_>>().join("; "));
+        }
+        for edge in map.edges {
+            text +=
+                &format!("{} {} to {}: {}\n", edge.level.as_str(), edge.from, edge.to, edge.text);
+        }
+        for problem in map.problems {
+            let (level, about) = (problem.level.as_str(), subject(&problem.subject));
+            text += &format!("! {level} {about}: {}\n", problem.text);
+        }
+        text
     }
 
     fn changes(&self, query: &str) -> String {
