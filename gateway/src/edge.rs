@@ -23,6 +23,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
 use rialto_gateway_stores::certificates::CertificateStore;
 use rialto_gateway_stores::handshakes::{ClientChain, HandshakeFailures, Handshakes};
+use rialto_gateway_telemetry::access_log::EdgeRecord;
 use rialto_gateway_tunnel::quic::ResetSecret;
 use rialto_routing::choose::CallError;
 use rialto_routing::edge::{
@@ -38,7 +39,6 @@ use rialto_types::resource::cluster::trust_domain;
 use rialto_types::resource::service::Transport;
 use rialto_wire::identity;
 
-use crate::access_log::EdgeRecord;
 use crate::call::permit::{Grant, Revocation};
 use crate::config::HttpConfig;
 use crate::ingress::FailedListeners;

@@ -12,7 +12,6 @@
 //! Modules depend only on lower layers. From the top: `control`; `edge`; `worker`; `tcp`, `udp` and
 //! `http`; `call`, `throttle` and `observe`; `shared`; `jwt` and `tunnel`.
 
-pub mod access_log;
 mod call;
 mod caller_tls;
 pub mod config;
@@ -30,7 +29,6 @@ mod quota;
 mod shared;
 mod tcp;
 mod throttle;
-pub mod trace;
 mod traffic;
 mod udp;
 mod udp_flows;

@@ -96,25 +96,6 @@ pub(crate) const TRAFFIC_REPORTS_WAITING_MAX: usize = 15;
 /// a scrape stays below a megabyte.
 pub(crate) const TRAFFIC_METRICS_MAX: usize = 256;
 
-// access log
-
-/// Bytes of records passed to the writer in one batch, and the longest that a record waits.
-pub(crate) const ACCESS_LOG_BUFFER_BYTES: usize = 32 * 1024;
-/// Spare capacity for the line that fills a buffer. A longer line makes the buffer grow.
-pub(crate) const ACCESS_LOG_LINE_BYTES: usize = 2 * 1024;
-pub(crate) const ACCESS_LOG_DELAY_MAX: Duration = Duration::from_millis(200);
-/// Retry interval for a failing output, and how long shutdown waits for it.
-pub(crate) const ACCESS_LOG_RETRY: Duration = Duration::from_secs(1);
-pub(crate) const ACCESS_LOG_END_TIME_MAX: Duration = Duration::from_secs(3);
-/// Buffers that wait for the writer: 8 MiB, some seconds of a slow disk at full load.
-pub(crate) const ACCESS_LOG_BUFFERS_MAX: usize = 256;
-
-// traces
-
-/// Spans that a worker batches for the exporter, because waking it costs as much as creating a
-/// span. Each worker tick flushes a partial batch.
-pub(crate) const SPAN_BATCH_MAX: usize = 64;
-
 // protocol detection
 
 /// If a client is silent this long, the gateway connects to the server to see whether it speaks

@@ -6,7 +6,7 @@ mod worker_stats;
 
 use std::sync::Arc;
 
-use prometheus_client::encoding::{EncodeLabelSet, EncodeLabelValue};
+use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -14,6 +14,7 @@ use prometheus_client::registry::Registry;
 use rialto_gateway_io::memory::MemoryBudget;
 pub use rialto_gateway_stores::ReasonLabel;
 use rialto_gateway_stores::filters::FilterStore;
+pub use rialto_gateway_telemetry::side::Side;
 use rialto_gateway_tunnel::quic::StrayDatagrams;
 use rialto_routing::admission::AuditDenial;
 use rialto_types::finding::Finding;
@@ -26,28 +27,6 @@ use tokio::sync::watch;
 use crate::traffic::Totals;
 use local_counter::LocalCounter;
 pub use worker_stats::{PeerStats, WorkerStats, WorkerStatsMap};
-
-/// The gateway's role in a flow.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, EncodeLabelValue)]
-pub enum Side {
-    /// Outbound: the source gateway, to which the caller connected.
-    Near,
-    /// Inbound: the gateway that connected to the endpoint, usually for a caller in another
-    /// cluster.
-    Far,
-}
-
-impl Side {
-    pub(crate) const BOTH: [Self; 2] = [Self::Near, Self::Far];
-
-    /// The name in the access log and in spans.
-    pub(crate) fn label(self) -> &'static str {
-        match self {
-            Self::Near => "near",
-            Self::Far => "far",
-        }
-    }
-}
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct FlowLabels {

@@ -6,6 +6,8 @@ use std::rc::Rc;
 
 use rialto_gateway_http::authorizer::Approval;
 use rialto_gateway_io::clock;
+use rialto_gateway_telemetry::access_log::{AccessRecord, EdgeRecord, HttpRecord};
+use rialto_gateway_telemetry::trace::{self, RequestTrace};
 use rialto_gateway_tunnel::header::OpenHeader;
 use rialto_gateway_tunnel::pool::PeerId;
 use rialto_routing::admission::adapt::AdaptivePermit;
@@ -20,10 +22,8 @@ use rialto_types::resource::service::Transport;
 use rialto_wire::identity;
 use tokio::time::Instant;
 
-use crate::access_log::{AccessRecord, EdgeRecord, HttpRecord};
 use crate::metrics::{FlowLabels, Side};
 use crate::shared::{Tables, WorkerState};
-use crate::trace::{self, RequestTrace};
 use crate::traffic::{self, PendingRequestGuard, TraceExemplar, TrafficCounter, TrafficCounters};
 
 /// Payload bytes of a flow, by direction.
@@ -333,7 +333,9 @@ impl FlowInfo {
         self.endpoint_load = None;
         self.target = Some(FlowTarget::Peer(peer.clone()));
         self.timing = AttemptTiming::default();
-        self.with_trace(|trace| trace.begin_attempt(trace::peer_attributes(peer)));
+        self.with_trace(|it| {
+            it.begin_attempt(trace::peer_attributes(&peer.cluster, &peer.gateway))
+        });
     }
 
     /// `port` is the backend's.

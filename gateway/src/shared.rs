@@ -8,15 +8,15 @@ use rialto_gateway_io::datagrams::UdpBatcher;
 use rialto_gateway_io::scratch::ScratchBuffer;
 use rialto_gateway_relay::machine::MachineTls;
 use rialto_gateway_relay::reset::ConnectionSet;
+use rialto_gateway_telemetry::access_log::AccessLog;
+use rialto_gateway_telemetry::trace::Tracer;
 use rialto_gateway_tunnel::pool::{PeerId, TunnelPool};
 use rialto_routing::choose::boundary;
 use rialto_types::id::{ClusterName, InstanceId, ServiceName};
 use rialto_wire::identity::Identity;
 
-use crate::access_log::AccessLog;
 use crate::jwt::TokenVerifier;
 use crate::metrics::{Metrics, SideCounters};
-use crate::trace::Tracer;
 use crate::traffic::TrafficCounters;
 use crate::udp_flows::UdpFlows;
 

@@ -4,17 +4,17 @@ use std::io::Write;
 use std::thread::JoinHandle;
 
 use anyhow::Context as _;
+use rialto_gateway_telemetry::access_log::AccessLog;
+use rialto_gateway_telemetry::access_log::otlp_sink::OtlpSink;
+use rialto_gateway_telemetry::limits;
+use rialto_gateway_telemetry::trace::Tracer;
 use rialto_types::id::{ClusterName, InstanceId};
 use rialto_wire::log_file::LogFile;
 use rialto_wire::otlp::{Exporter, OtlpResource, OtlpSender};
 use tokio::time::{sleep, timeout};
 
-use crate::access_log::AccessLog;
-use crate::access_log::otlp_sink::OtlpSink;
 use crate::config::{AccessLogTarget, Config};
-use crate::limits;
 use crate::metrics::Metrics;
-use crate::trace::Tracer;
 
 /// The access log thread and the OTLP exporter. Call `finish` after the last worker has stopped.
 #[derive(Debug)]

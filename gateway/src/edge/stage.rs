@@ -6,6 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use rialto_gateway_http::authorizer::CALLER_HEADER;
+use rialto_gateway_telemetry::access_log::EdgeRecord;
 use rialto_routing::choose::{self, CallError, RouteFilters};
 use rialto_routing::edge::{
     self, Destination, EdgeAction, EdgeConnection, RequestDecision, RouteLoss,
@@ -18,7 +19,6 @@ use rialto_types::error::Code;
 use rialto_types::resource::route::HeaderField;
 
 use super::{EdgeClient, EdgeView, forwarded, refusal_reason, revocation};
-use crate::access_log::EdgeRecord;
 use crate::call::permit::{Grant, Revocation};
 use crate::http::pipeline::{
     Authorization, ClientInfo, Ended, Request, RequestAbort, RouteResponse, Stage, Step,

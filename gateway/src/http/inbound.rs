@@ -11,6 +11,7 @@ use rialto_gateway_http::chunks::Chunks;
 use rialto_gateway_http::head::{Framing, RequestHead};
 use rialto_gateway_http::hop::ClientConnection;
 use rialto_gateway_io::prefetch::{prefetch, rarely};
+use rialto_gateway_telemetry::access_log::HttpRecord;
 use rialto_gateway_tunnel::header::{
     self, NextRequestHeader, OpenHeader, OpenResponse, RefusalCode, StreamMode, StreamRefusal,
 };
@@ -39,7 +40,6 @@ use super::pipeline::{FilteredAttempt, ask_for_policy, default_host, has_filters
 use super::session::SessionHeaders;
 use super::transport::{ChunkSink, ChunkSource as _, TunnelSink, TunnelSource, wait_closed};
 use super::{HttpContext, ResponseStatus, policy, propagation};
-use crate::access_log::HttpRecord;
 use crate::call::inbound::Inbound;
 use crate::call::peer::{self, AdmittedStream};
 use crate::call::{

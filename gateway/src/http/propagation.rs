@@ -1,12 +1,12 @@
 //! Trace context propagation: gives each hop its parent span. A no-op if tracing is disabled.
 
 use rialto_gateway_http::head::RequestHead;
+use rialto_gateway_telemetry::trace::RequestTrace;
 
 use super::exchange::ExchangeError::{Interrupted, RetriableStatus};
 use super::exchange::{ExchangeError, Response};
 use crate::observe::FlowInfo;
 use crate::shared::WorkerState;
-use crate::trace::RequestTrace;
 
 /// Starts the request's span. Without a parsed head there is no incoming trace context.
 pub(super) fn start_span(shared: &WorkerState, flow: &mut FlowInfo, head: Option<&RequestHead>) {

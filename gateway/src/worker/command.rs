@@ -5,6 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{io, thread};
 
+use rialto_gateway_telemetry::access_log::AccessLog;
+use rialto_gateway_telemetry::trace::Tracer;
 use rialto_gateway_tunnel::TunnelOptions;
 use rialto_gateway_tunnel::pool::SharedConnections;
 use rialto_gateway_tunnel::quic::{BindError, WorkerSocket};
@@ -15,12 +17,10 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::LocalSet;
 
 use super::{Frontend, Worker};
-use crate::access_log::AccessLog;
 use crate::caller_tls::CallerTls;
 use crate::config::CaptureMode;
 use crate::jwt::KeyStore;
 use crate::metrics::Metrics;
-use crate::trace::Tracer;
 
 /// A command to a worker.
 pub(crate) enum WorkerCommand {

@@ -5,6 +5,8 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use rialto_gateway_io::testing::{until, until_async};
+use rialto_gateway_telemetry::access_log::AccessLog;
+use rialto_gateway_telemetry::trace::Tracer;
 use rialto_gateway_tunnel::header::OpenHeader;
 use rialto_gateway_tunnel::{TransportMode, TunnelOptions, bind_worker_sockets};
 use rialto_routing::health::EndpointOutcome;
@@ -26,11 +28,9 @@ use tokio::task::{JoinSet, LocalSet};
 use tokio::time::timeout;
 
 use super::*;
-use crate::access_log::AccessLog;
 use crate::ingress::Downstream;
 use crate::jwt::{JwksConfig, KeyStore};
 use crate::metrics::{Metrics, ReasonLabel};
-use crate::trace::Tracer;
 
 mod breaker;
 mod datagrams;

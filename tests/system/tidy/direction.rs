@@ -28,6 +28,7 @@ const GATEWAY_PARTS: &[&str] = &[
     "gateway/http3",
     "gateway/wasm",
     "gateway/stores",
+    "gateway/telemetry",
     "gateway/tunnel",
     "gateway/relay",
     "gateway/rpc",
@@ -61,6 +62,11 @@ const PACKAGES: &[(&str, &[Names], Names)] = &[
     (
         "gateway/stores",
         &[DATA_PLANE, &["gateway/io", "gateway/http", "gateway/wasm"]],
+        &["raft", "kube", "hickory"],
+    ),
+    (
+        "gateway/telemetry",
+        &[DATA_PLANE, &["gateway/io", "gateway/http"]],
         &["raft", "kube", "hickory"],
     ),
     ("gateway/wasm", &[DATA_PLANE, &["gateway/io", "gateway/http"]], &["raft", "kube", "hickory"]),

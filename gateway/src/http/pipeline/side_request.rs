@@ -9,12 +9,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use rialto_gateway_http::chunks::Chunks;
 use rialto_gateway_http::head::RequestHead;
+use rialto_gateway_telemetry::access_log::HttpRecord;
 use rialto_types::error::Code;
 use tokio::time::timeout;
 
 use super::route::headers_for_routes;
 use super::{ClientInfo, Outcome, Request, RequestAbort, RequestIo};
-use crate::access_log::HttpRecord;
 use crate::http::alarm::LazyAlarm;
 use crate::http::exchange::ProxyRequest;
 use crate::http::transport::{ChunkSink, ChunkSource};

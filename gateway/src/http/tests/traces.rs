@@ -1,12 +1,12 @@
 //! Tracing, with spans exported to a real OTLP receiver.
 
+use rialto_gateway_telemetry::trace::Tracer;
 use rialto_routing::trace::SampleRate;
 use rialto_wire::otlp::receiver::{ReceivedRecord, TestCollector};
 use rialto_wire::otlp::{ExportMetrics, Exporter, OtlpCollector, OtlpResource};
 use serde_json::json;
 
 use super::*;
-use crate::trace::Tracer;
 
 const TRACE: &str = "4bf92f3577b34da6a3ce929d0e0e4736";
 const PARENT: &str = "00f067aa0ba902b7";

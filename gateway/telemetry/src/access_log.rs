@@ -20,10 +20,10 @@ use rialto_types::id::{ClusterName, InstanceId, ServiceName, SpiffeId, Timestamp
 use rialto_types::resource::service::Transport;
 
 use crate::limits;
-use crate::metrics::Side;
+use crate::side::Side;
 
 mod line;
-pub(crate) mod otlp_sink;
+pub mod otlp_sink;
 
 /// One access log entry. It borrows its data because it is serialized immediately.
 #[derive(Debug, Clone)]
@@ -143,7 +143,8 @@ impl AccessLog {
         }
     }
 
-    pub(crate) fn is_enabled(&self) -> bool {
+    #[inline]
+    pub fn is_enabled(&self) -> bool {
         self.writer.is_some()
     }
 

@@ -19,7 +19,7 @@ use crate::limits;
 
 mod attributes;
 
-pub(crate) use attributes::{endpoint_attributes, peer_attributes};
+pub use attributes::{endpoint_attributes, peer_attributes};
 
 /// One worker's span buffer and sampling rate.
 #[derive(Debug)]
@@ -35,17 +35,17 @@ impl Tracer {
     }
 
     /// Creates a tracer with the same configuration for another worker.
-    pub(crate) fn for_worker(&self) -> Self {
+    pub fn for_worker(&self) -> Self {
         Self::new(self.sampling, self.sender.clone())
     }
 
     /// Sends the buffered spans to the exporter.
-    pub(crate) fn flush(&self) {
+    pub fn flush(&self) {
         self.sender.send(Records::Spans(self.spans.take()));
     }
 
     /// Ends a request's trace. Returns the trace id if any span is exported.
-    pub(crate) fn end(&self, trace: RequestTrace, record: &AccessRecord<'_>) -> Option<u128> {
+    pub fn end(&self, trace: RequestTrace, record: &AccessRecord<'_>) -> Option<u128> {
         let mut spans = self.spans.borrow_mut();
         let id = trace.context.trace_id;
         let before = spans.len();
@@ -68,7 +68,7 @@ impl Drop for Tracer {
 
 /// The tracing state of one request.
 #[derive(Debug)]
-pub(crate) struct RequestTrace {
+pub struct RequestTrace {
     context: TraceContext,
     /// The caller's `tracestate`, which is also forwarded unchanged.
     tracestate: String,
@@ -95,7 +95,7 @@ struct AttemptSpan {
 
 impl RequestTrace {
     /// `new_trace_id` is used if the request has no trace context.
-    pub(crate) fn begin<'a>(
+    pub fn begin<'a>(
         tracer: &Tracer,
         headers: impl Iterator<Item = (&'a [u8], &'a [u8])>,
         new_trace_id: u128,
@@ -121,18 +121,18 @@ impl RequestTrace {
     }
 
     /// Records the request's host and gRPC method as span attributes.
-    pub(crate) fn set_host_and_rpc(&mut self, host: Option<&[u8]>, rpc: Option<&str>) {
+    pub fn set_host_and_rpc(&mut self, host: Option<&[u8]>, rpc: Option<&str>) {
         self.host = host.map(|host| String::from_utf8_lossy(host).into_owned());
         self.rpc_method = rpc.map(str::to_owned);
     }
 
     /// Whether [`Self::next_hop_headers`] replace the request's header of this name.
-    pub(crate) fn replaces_header(&self, name: &[u8]) -> bool {
+    pub fn replaces_header(&self, name: &[u8]) -> bool {
         self.context.replaces_header(name)
     }
 
     /// The trace headers for the next hop, as `name: value` lines.
-    pub(crate) fn next_hop_headers(&self) -> String {
+    pub fn next_hop_headers(&self) -> String {
         let (span, parent) = match self.attempts.last() {
             Some(attempt) => (attempt.span, Some(self.span)),
             None => (self.span, self.context.parent_span_id),
@@ -144,17 +144,17 @@ impl RequestTrace {
 
     /// Whether the trace is exported regardless of its outcome. Only then is it worth explaining
     /// routing decisions.
-    pub(crate) fn is_sampled(&self) -> bool {
+    pub fn is_sampled(&self) -> bool {
         self.context.is_sampled
     }
 
     /// For the access log.
-    pub(crate) fn traceparent(&self) -> String {
+    pub fn traceparent(&self) -> String {
         self.context.traceparent(self.span)
     }
 
     /// `attributes` describe the attempt's target.
-    pub(crate) fn begin_attempt(&mut self, attributes: Attributes) {
+    pub fn begin_attempt(&mut self, attributes: Attributes) {
         let span = new_span_id();
         let began = Instant::now();
         let ended = None;
@@ -164,14 +164,14 @@ impl RequestTrace {
     }
 
     /// Records why the current attempt's target was chosen.
-    pub(crate) fn record_decision(&mut self, reasons: String) {
+    pub fn record_decision(&mut self, reasons: String) {
         if let Some(attempt) = self.attempts.last_mut() {
             attempt.attributes.push(("rialto.decision", reasons.into()));
         }
     }
 
     /// Ends the current attempt with its response status, its failure reason, or both.
-    pub(crate) fn end_attempt(&mut self, status: Option<u16>, failure: Option<&'static str>) {
+    pub fn end_attempt(&mut self, status: Option<u16>, failure: Option<&'static str>) {
         if let Some(attempt) = self.attempts.last_mut().filter(|it| it.ended.is_none()) {
             attempt.ended = Some(Instant::now());
             (attempt.status, attempt.failure) = (status, failure);

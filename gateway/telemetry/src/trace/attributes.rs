@@ -4,26 +4,25 @@
 use std::net::SocketAddr;
 
 use rialto_gateway_http::grpc;
-use rialto_gateway_tunnel::pool::PeerId;
-use rialto_types::id::{ClusterName, SpiffeId};
+use rialto_types::id::{ClusterName, InstanceId, SpiffeId};
 use rialto_types::resource::service::Transport;
 use rialto_wire::otlp::{self, Attributes, Value};
 
 use crate::access_log::{AccessRecord, HttpRecord};
-use crate::metrics::Side;
+use crate::side::Side;
 
 /// The methods that OpenTelemetry knows. Any other is reported as `_OTHER`.
 const METHODS: [&str; 10] =
     ["GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "TRACE", "CONNECT", "QUERY"];
 
-pub(crate) fn peer_attributes(peer: &PeerId) -> Attributes {
+pub fn peer_attributes(cluster: &ClusterName, gateway: &InstanceId) -> Attributes {
     vec![
-        ("rialto.destination.cluster", peer.cluster.as_str().into()),
-        ("rialto.destination.gateway", peer.gateway.as_str().into()),
+        ("rialto.destination.cluster", cluster.as_str().into()),
+        ("rialto.destination.gateway", gateway.as_str().into()),
     ]
 }
 
-pub(crate) fn endpoint_attributes(cluster: &ClusterName, endpoint: SocketAddr) -> Attributes {
+pub fn endpoint_attributes(cluster: &ClusterName, endpoint: SocketAddr) -> Attributes {
     vec![
         ("rialto.destination.cluster", cluster.as_str().into()),
         ("network.peer.address", endpoint.ip().to_string().into()),

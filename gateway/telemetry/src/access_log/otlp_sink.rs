@@ -10,7 +10,7 @@ use serde_json::Value as Json;
 
 /// An [`super::AccessLog`] output that exports to an OTLP collector.
 #[derive(Debug)]
-pub(crate) struct OtlpSink(pub(crate) OtlpSender);
+pub struct OtlpSink(pub OtlpSender);
 
 impl Write for OtlpSink {
     /// Expects whole lines, which is how the access log writes.

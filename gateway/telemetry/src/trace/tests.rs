@@ -8,7 +8,7 @@ use rialto_wire::otlp::Value;
 use super::*;
 use crate::access_log::tests::line_of;
 use crate::access_log::{HttpRecord, otlp_sink};
-use crate::metrics::Side;
+use crate::side::Side;
 
 /// A search by attribute name finds the same value in traces and in logs.
 #[test]
