@@ -303,6 +303,7 @@ impl Subscriber {
         let have = self.hashes.clone().into_iter().map(|(name, hash)| EntryName { name, hash });
         SubscriberHello {
             replaced_generation: 0,
+            takes_taps: false,
             revision: self.revision,
             have: have.collect(),
             version: VERSION.into(),

@@ -321,3 +321,18 @@ pub(crate) const CALLERS_PAGE: usize = 4_000;
 pub(crate) const CALLERS_PAGES_MAX: usize = 50;
 /// Bytes of `callers.json`: 100,000 callers with the longest names.
 pub(crate) const CALLERS_FILE_BYTES_MAX: u64 = 128 * 1024 * 1024;
+
+// taps
+
+/// Open taps at one node. Each polls every gateway twice a second.
+pub(crate) const TAPS_MAX: usize = 16;
+/// Those of one workspace or tenant. As many are kept for users with a grant in the federation.
+pub(crate) const SCOPE_TAPS_MAX: usize = 4;
+/// Time for a gateway to respond to a poll, and for another node to poll its gateways.
+pub(crate) const TAP_POLL_TIMEOUT: Duration = Duration::from_secs(1);
+pub(crate) const TAP_RELAY_TIMEOUT: Duration = Duration::from_secs(2);
+/// Updates that wait for a slow client, and how long a tap drops further ones before it ends.
+pub(crate) const TAP_UPDATES_QUEUED_MAX: usize = 4;
+pub(crate) const TAP_UNREAD_TIME_MAX: Duration = Duration::from_secs(10);
+/// A gateway's response to a poll. A hundred calls usually need 100 KiB.
+pub(crate) const TAP_BATCH_BYTES_MAX: usize = 2 * 1024 * 1024;

@@ -8,8 +8,10 @@ use futures::future::join_all;
 use rialto_control::liveness::{self, LivenessReport, MemberReport};
 use rialto_control::state::trust::Member;
 use rialto_insight::past_callers::PastCallers;
+use rialto_insight::tap::TapRound;
 use rialto_operations::members::{MemberMonitor, awaited_repair, no_response_warning};
 use rialto_types::api::MemberStatus;
+use rialto_types::api::tap::TapPoll;
 use rialto_types::api::upgrade::MemberFormat;
 use rialto_types::error::Problem;
 use rialto_types::format::Format;
@@ -17,8 +19,9 @@ use rialto_types::id::{ClusterName, Role, ServiceName, SpiffeId};
 use rialto_types::resource::cluster::bridge_trust_domain;
 use rialto_wire::grpc::members_client::MembersClient;
 use rialto_wire::grpc::{
-    AddSealKeyRequest, DismissRequest, ExplainAnswer, ExplainRelay, ObservedReply, ObservedRequest,
-    QuotaReply, QuotaRequest, ServedRequest, TrafficReply, TrafficRequest, status_to_problem,
+    AddSealKeyRequest, DismissRequest, ExplainAnswer, ExplainRelay, Json, ObservedReply,
+    ObservedRequest, QuotaReply, QuotaRequest, ServedRequest, TrafficReply, TrafficRequest,
+    status_to_problem,
 };
 use rialto_wire::identity::{ExpectedPeer, Identity};
 use rialto_wire::transport;
@@ -302,6 +305,13 @@ impl Members {
             }
         }
         None
+    }
+
+    /// Has a node poll its gateways for a tap. Returns `None` if it does not respond in time.
+    pub(crate) async fn relay_tap(&self, member: MemberId, poll: &TapPoll) -> Option<TapRound> {
+        let mut client = self.client(member).filter(|_| self.is_reachable(member))?;
+        let reply = reply_within(limits::TAP_RELAY_TIMEOUT, client.tap(Json::of(poll))).await?;
+        reply.parse().ok()?
     }
 
     /// Returns all nodes except this one.

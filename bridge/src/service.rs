@@ -22,6 +22,7 @@ mod statements;
 mod status;
 mod steering;
 mod suggest;
+mod tap;
 mod watch;
 mod write;
 
@@ -59,6 +60,7 @@ use rollout::RolloutService;
 use rotation::RotationService;
 use steering::SteeringService;
 use suggest::SuggestService;
+use tap::TapService;
 
 pub(crate) use certificates::issue_credentials;
 
@@ -71,6 +73,7 @@ pub(crate) struct Services {
     plans: Arc<PlanService>,
     rollouts: Arc<RolloutService>,
     diagnostics: Arc<DiagnosticsService>,
+    taps: Arc<TapService>,
     views: Arc<Views>,
 }
 
@@ -96,8 +99,9 @@ impl Services {
             config: config.clone(),
             problems,
         });
+        let taps = Arc::new(TapService::new(node.clone(), subscribers.clone()));
         let sessions = Arc::new(Sessions::new(node.clone(), config.oidc.clone()));
-        Self { node, subscribers, callers, sessions, plans, rollouts, diagnostics, views }
+        Self { node, subscribers, callers, sessions, plans, rollouts, diagnostics, taps, views }
     }
 
     pub(crate) fn rest_backends(&self) -> Backends {
@@ -126,6 +130,7 @@ impl Services {
                 traffic: self.subscribers.traffic.clone(),
                 callers: self.callers.clone(),
             }),
+            taps: self.taps.clone(),
             views: self.views.clone(),
         }
     }

@@ -19,8 +19,9 @@ use futures::future::LocalBoxFuture;
 use prometheus_client::registry::Registry;
 use rialto_gateway_stores::filters::{FilterStore, ModuleLoader};
 use rialto_gateway_tunnel::quic;
-use rialto_routing::health::{GatewayZones, shared_addresses};
+use rialto_routing::health::GatewayZones;
 use rialto_routing::runtime::Runtime;
+use rialto_types::api::tap::{TapBatch, TapPoll};
 use rialto_types::api::{ExplainRequest, Explanation};
 use rialto_types::edge::{EdgeExplainRequest, EdgeExplanation, EdgeTable};
 use rialto_types::error::{Code, Problem};
@@ -56,6 +57,7 @@ use crate::worker::{self, Worker, WorkerGroup, WorkerOptions};
 use crate::workers::{Stopping, WorkerThreads, Workers};
 use crate::{limits, traffic};
 
+mod address_check;
 mod anchors;
 mod lifecycle;
 mod reload_state;
@@ -333,6 +335,14 @@ impl ConfigHandler for GatewayControl {
         explained.ok_or_else(|| Problem::new(Code::GatewaySilent, text))
     }
 
+    async fn poll_tap(&self, poll: TapPoll) -> Result<TapBatch, Problem> {
+        let (calls_max, now) = (poll.calls_max, std::time::Instant::now());
+        let take = move |worker: &Worker| worker.shared.telemetry.taps.handle_poll(&poll, now);
+        let batches = self.workers.request_all(take).await;
+        let batches = batches.map_err(|Stopping| Problem::new(Code::Draining, "it is stopping"))?;
+        Ok(TapBatch::merge(batches.into_iter().collect::<Result<Vec<_>, _>>()?, calls_max))
+    }
+
     async fn next_traffic(&self) -> TrafficReport {
         self.traffic.take().await
     }
@@ -459,26 +469,6 @@ impl GatewayControl {
             async move { control.quotas.run().map(|()| "the global rate limit task").await },
         );
         tasks
-    }
-
-    /// Reports the endpoints that two workspaces claim.
-    async fn check_addresses(self: Arc<Self>) {
-        let mut checked = None;
-        loop {
-            tokio::time::sleep(limits::ADDRESS_CHECK_INTERVAL).await;
-            let tables = self.workers.request_first(|it| it.shared.tables.with(Tables::clone));
-            let Ok(Tables { snapshot, local, .. }) = tables.await else { continue };
-            let version = (snapshot.revision, local.epoch, local.revision);
-            if checked.replace(version) == Some(version) {
-                continue;
-            }
-            let owners = snapshot.owners.as_ref();
-            let found = owners.and_then(|owners| shared_addresses(&owners.workspaces, &local));
-            if self.metrics.shared_addresses.send_replace(found.clone()) != found {
-                // An error only means that the gateway is stopping.
-                let _ = self.workers.request_first(|worker| worker.update_findings()).await;
-            }
-        }
     }
 
     /// Rebuilds the trust bundle. Anchors of the control plane and the local cluster come from the

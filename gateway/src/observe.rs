@@ -7,6 +7,7 @@ use std::rc::Rc;
 use rialto_gateway_http::authorizer::Approval;
 use rialto_gateway_io::clock;
 use rialto_gateway_telemetry::access_log::{AccessRecord, EdgeRecord, HttpRecord};
+use rialto_gateway_telemetry::tap::CallNotes;
 use rialto_gateway_telemetry::trace::{self, RequestTrace};
 use rialto_gateway_tunnel::header::OpenHeader;
 use rialto_gateway_tunnel::pool::PeerId;
@@ -25,6 +26,8 @@ use tokio::time::Instant;
 use crate::metrics::{FlowLabels, Side};
 use crate::shared::{Tables, WorkerState};
 use crate::traffic::{self, PendingRequestGuard, TraceExemplar, TrafficCounter, TrafficCounters};
+
+mod tap_notes;
 
 /// Payload bytes of a flow, by direction.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -50,6 +53,8 @@ pub(crate) struct AttemptTiming {
     client_wait: Cell<std::time::Duration>,
     /// Whether a slow client has made the attempt fail.
     pub(crate) is_client_at_fault: Cell<bool>,
+    /// The status of a response that was discarded for a retry.
+    pub(crate) retried_status: Cell<Option<u16>>,
 }
 
 impl AttemptTiming {
@@ -197,6 +202,8 @@ pub(crate) struct FlowInfo {
     endpoint_load: Option<LoadGuard>,
     /// Only set if tracing is enabled.
     trace: Option<Box<RefCell<RequestTrace>>>,
+    /// Only set while a tap is open.
+    tap_notes: Option<Box<CallNotes>>,
     /// Only set at an edge.
     pub(crate) edge: Option<Box<EdgeRecord>>,
     pub(crate) approvals: RefCell<Vec<Approval>>,
@@ -239,6 +246,7 @@ impl FlowInfo {
             bytes: ByteCounts::default(),
             endpoint_load: None,
             trace: None,
+            tap_notes: None,
             edge: None,
             approvals: RefCell::default(),
         }
@@ -416,30 +424,12 @@ impl FlowInfo {
             self.failure = Some((Code::UpstreamTimeout, "client_gone"));
         }
         let side = self.side;
-        let WorkerState { metrics, telemetry, .. } = shared;
+        let telemetry = &shared.telemetry;
         let has_service = self.edge.as_ref().is_none_or(|edge| edge.is_forwarded);
         let counted = (side == Side::Near && has_service)
             .then(|| self.count_traffic(outcome, http.as_ref(), &telemetry.traffic));
-        let common = &telemetry.counters[side as usize];
-        common.bytes_to_service.inc_by(self.bytes.from_client);
-        common.bytes_to_caller.inc_by(self.bytes.to_client);
-        // A cancelled streaming response counts as served; only the access log shows that.
-        match self.failure.filter(|_| outcome != Outcome::Served) {
-            None if http.is_some() => common.http_served.inc(),
-            None if self.transport == Transport::Udp => common.udp_served.inc(),
-            None => common.tcp_served.inc(),
-            Some((code, reason)) => {
-                let protocol = match self.transport {
-                    Transport::Tcp if http.is_some() => "http",
-                    Transport::Tcp => "tcp",
-                    Transport::Udp => "udp",
-                };
-                let labels = FlowLabels { side, protocol, code: code.to_string() };
-                metrics.flows.get_or_create(&labels).inc();
-                metrics.count_refusal(side, reason);
-            }
-        }
-        if trace.is_none() && !telemetry.access_log.is_enabled() {
+        self.count_flow(outcome, http.as_ref(), shared);
+        if trace.is_none() && !telemetry.access_log.is_enabled() && !telemetry.taps.is_active() {
             return;
         }
         let traceparent = trace.as_ref().map(|trace| trace.traceparent());
@@ -474,9 +464,35 @@ impl FlowInfo {
             bytes_to_client: self.bytes.to_client,
         };
         telemetry.access_log.write(&record);
+        if telemetry.taps.is_active() {
+            telemetry.taps.handle_call(&record, outcome, self.tap_notes.as_deref());
+        }
         let Some((tracer, trace)) = telemetry.tracer.as_ref().zip(trace) else { return };
         if let (Some(id), Some(counter)) = (tracer.end(trace, &record), counted) {
             counter.set_exemplar(outcome, TraceExemplar { id, latency: self.latency() });
+        }
+    }
+
+    fn count_flow(&self, outcome: Outcome, http: Option<&HttpRecord<'_>>, shared: &WorkerState) {
+        let (WorkerState { metrics, telemetry, .. }, side) = (shared, self.side);
+        let common = &telemetry.counters[side as usize];
+        common.bytes_to_service.inc_by(self.bytes.from_client);
+        common.bytes_to_caller.inc_by(self.bytes.to_client);
+        // A cancelled streaming response counts as served; only the access log shows that.
+        match self.failure.filter(|_| outcome != Outcome::Served) {
+            None if http.is_some() => common.http_served.inc(),
+            None if self.transport == Transport::Udp => common.udp_served.inc(),
+            None => common.tcp_served.inc(),
+            Some((code, reason)) => {
+                let protocol = match self.transport {
+                    Transport::Tcp if http.is_some() => "http",
+                    Transport::Tcp => "tcp",
+                    Transport::Udp => "udp",
+                };
+                let labels = FlowLabels { side, protocol, code: code.to_string() };
+                metrics.flows.get_or_create(&labels).inc();
+                metrics.count_refusal(side, reason);
+            }
         }
     }
 

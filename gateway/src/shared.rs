@@ -9,6 +9,7 @@ use rialto_gateway_io::scratch::ScratchBuffer;
 use rialto_gateway_relay::machine::MachineTls;
 use rialto_gateway_relay::reset::ConnectionSet;
 use rialto_gateway_telemetry::access_log::AccessLog;
+use rialto_gateway_telemetry::tap::Taps;
 use rialto_gateway_telemetry::trace::Tracer;
 use rialto_gateway_tunnel::pool::{PeerId, TunnelPool};
 use rialto_routing::choose::boundary;
@@ -78,6 +79,7 @@ pub(crate) struct FlowTelemetry {
     pub(crate) access_log: AccessLog,
     /// `None` if tracing is off.
     pub(crate) tracer: Option<Tracer>,
+    pub(crate) taps: Taps,
     pub(crate) traffic: TrafficCounters,
     /// Indexed by side.
     pub(crate) counters: [SideCounters; 2],

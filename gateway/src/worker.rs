@@ -97,6 +97,7 @@ impl Worker {
         let telemetry = FlowTelemetry {
             access_log: options.access_log,
             tracer: options.tracer,
+            taps: Default::default(),
             traffic: TrafficCounters::new(),
             counters: Side::BOTH.map(|side| SideCounters::new(&metrics, side)),
         };

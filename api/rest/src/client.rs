@@ -6,6 +6,7 @@ mod oidc;
 mod plan;
 mod review;
 mod suggest;
+mod tap;
 
 use std::time::Duration;
 
@@ -43,6 +44,7 @@ use crate::limits;
 
 pub use connection::{Error as ConnectError, RestEndpoint, tls_config};
 pub use events::WatchEvents;
+pub use tap::TapUpdates;
 
 /// Why a request failed.
 #[derive(Debug, thiserror::Error)]

@@ -31,6 +31,8 @@ pub(crate) const REST_HISTORY_DEFAULT: usize = 50;
 pub(crate) const REST_EVENT_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// The idle time after which a watch sends a comment, so that proxies keep it open.
 pub(crate) const REST_WATCH_KEEPALIVE: Duration = Duration::from_secs(15);
+/// How long a client waits for the update that a tap sends twice a second.
+pub(crate) const TAP_IDLE_TIMEOUT: Duration = Duration::from_secs(15);
 
 // web UI
 

@@ -29,6 +29,8 @@ impl BodySchema {
 
 pub(crate) enum ResponseContent {
     Json(BodySchema),
+    /// Server-sent events, with the schema of each one's data.
+    Events(BodySchema),
     Text(&'static str),
     Empty,
 }
@@ -70,6 +72,11 @@ impl ApiOperation {
 
     pub(crate) fn response<T: JsonSchema>(mut self, status: u16) -> Self {
         self.responses.push((status, ResponseContent::Json(BodySchema::of::<T>())));
+        self
+    }
+
+    pub(crate) fn event_response<T: JsonSchema>(mut self, status: u16) -> Self {
+        self.responses.push((status, ResponseContent::Events(BodySchema::of::<T>())));
         self
     }
 
@@ -176,6 +183,10 @@ impl OpenApiBuilder {
                 ResponseContent::Json(body) => {
                     let schema = self.resolve(body);
                     response["content"] = json!({ "application/json": { "schema": schema } });
+                }
+                ResponseContent::Events(data) => {
+                    let schema = self.resolve(data);
+                    response["content"] = json!({ "text/event-stream": { "schema": schema } });
                 }
                 ResponseContent::Text(media_type) => {
                     let schema = json!({ "schema": { "type": "string" } });

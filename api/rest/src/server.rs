@@ -28,6 +28,7 @@ pub mod serve;
 mod session;
 mod status;
 mod suggest;
+mod tap;
 mod tokens;
 mod traffic;
 mod views;
@@ -62,6 +63,7 @@ pub use serve::serve;
 pub use session::{NewSession, SessionApi};
 pub use status::StatusApi;
 pub use suggest::SuggestApi;
+pub use tap::TapApi;
 pub use tokens::TokenApi;
 pub use traffic::{ActionWrites, TrafficApi};
 pub use views::{LiveEvent, RenderedView, Topic, ViewApi};
@@ -84,6 +86,7 @@ pub struct Backends {
     pub rotation: Arc<dyn RotationApi>,
     pub status: Arc<dyn StatusApi>,
     pub suggest: Arc<dyn SuggestApi>,
+    pub taps: Arc<dyn TapApi>,
     pub views: Arc<dyn ViewApi>,
 }
 

@@ -11,6 +11,7 @@ pub mod plan;
 pub mod rotation;
 pub mod session;
 pub mod suggest;
+pub mod tap;
 pub mod upgrade;
 
 use std::sync::Arc;

@@ -396,3 +396,19 @@ pub(crate) const WASM_UPSTREAMS_MAX: usize = 8;
 pub(crate) const WASM_CONFIGURATION_BYTES_MAX: usize = 16 * 1024;
 /// A filter's URL and names; enough for a signed URL.
 pub(crate) const WASM_TEXT_BYTES_MAX: usize = 2048;
+
+/// How often a tap collects calls from the gateways: often enough to look live.
+pub const TAP_POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// Calls that one poll delivers, so 200 a second: more than anybody reads.
+pub const TAP_CALLS_PER_POLL_MAX: usize = 100;
+/// A gateway drops a tap that is not polled for this long. It outlasts two slow polls.
+pub const TAP_LEASE: Duration = Duration::from_secs(5);
+/// How long a tap lasts, so that a forgotten one ends.
+pub const TAP_TIME_DEFAULT: Duration = Duration::from_secs(600);
+pub const TAP_TIME_MAX: Duration = Duration::from_secs(3600);
+/// Bytes of each text in a tapped call or a filter, such as a path or an error message.
+pub const TAP_TEXT_BYTES_MAX: usize = 512;
+/// Statuses in one filter: more than the classes and outcomes together.
+pub(crate) const TAP_STATUSES_MAX: usize = 16;
+/// Failed attempts that a tapped call lists; its count of attempts includes all.
+pub const TAP_ATTEMPTS_MAX: usize = 8;

@@ -23,8 +23,8 @@ pub enum Verb {
     /// Create and replace.
     Write,
     Delete,
-    /// Shift, roll out or inject faults for a Service; drain a Cluster; manage the Federation's
-    /// nodes, keys, upgrades and backups.
+    /// Shift, roll out, tap or inject faults for a Service; drain a Cluster; manage the
+    /// Federation's nodes, keys, upgrades and backups.
     Operate,
 }
 

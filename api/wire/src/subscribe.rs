@@ -22,6 +22,7 @@ mod table;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use rialto_types::api::tap::{TapBatch, TapPoll};
 use rialto_types::api::{ExplainRequest, Explanation};
 use rialto_types::edge::{EdgeExplainRequest, EdgeExplanation, EdgeTable};
 use rialto_types::error::{Code, Problem};
@@ -68,6 +69,11 @@ pub trait ConfigHandler: Send + Sync + 'static {
     /// Explains a hypothetical request from outside. Only an edge can.
     async fn explain_edge(&self, _request: EdgeExplainRequest) -> Result<EdgeExplanation, Problem> {
         Err(Problem::new(Code::NotFound, "this component is not an edge"))
+    }
+
+    /// Starts or renews a tap, and returns its calls since the previous poll.
+    async fn poll_tap(&self, _poll: TapPoll) -> Result<TapBatch, Problem> {
+        Err(Problem::new(Code::NotFound, "this component carries no calls"))
     }
 
     /// Waits for the next traffic report. Cancel-safe. Never resolves for a component that carries

@@ -2,6 +2,7 @@
 
 mod session;
 mod subscription;
+mod tap_targets;
 
 use std::pin::Pin;
 use std::sync::Arc;

@@ -11,7 +11,7 @@ use rialto_types::resource::cluster::bridge_trust_domain;
 use rialto_wire::grpc::members_server::Members;
 use rialto_wire::grpc::{
     AddSealKeyReply, AddSealKeyRequest, DismissReply, DismissRequest, ExplainAnswer, ExplainRelay,
-    ObservedReply, ObservedRequest, QuotaReply, QuotaRequest, ServedReply, ServedRequest,
+    Json, ObservedReply, ObservedRequest, QuotaReply, QuotaRequest, ServedReply, ServedRequest,
     TrafficReply, TrafficRequest, problem_to_status,
 };
 use rialto_wire::transport::PeerIdentity;
@@ -89,6 +89,13 @@ impl Members for MembersService {
             Some(response) => Ok(Response::new(response)),
             None => Err(Status::not_found("no such gateway is subscribed here")),
         }
+    }
+
+    async fn tap(&self, request: Request<Json>) -> Result<Response<Json>, Status> {
+        authenticate_member(&request)?;
+        let poll = request.get_ref().parse()?;
+        let poll = poll.ok_or_else(|| Status::invalid_argument("the request has no poll"))?;
+        Ok(Response::new(Json::of(&self.subscribers.taps.poll(&poll).await)))
     }
 
     async fn served(

@@ -33,6 +33,7 @@ mod shift;
 mod status;
 mod suggest;
 mod support;
+mod tap;
 mod target;
 mod token;
 mod top;
@@ -63,6 +64,7 @@ pub enum ClientCommand {
     Members(members::Arguments),
     Upgrade(upgrade::Arguments),
     Top(top::Arguments),
+    Tap(tap::Arguments),
     Check(check::Arguments),
     Support(support::Arguments),
     #[command(subcommand)]
@@ -160,6 +162,7 @@ async fn dispatch(subcommand: ClientCommand, binary: &Binary) -> Result<Exit, Cl
         ClientCommand::Members(arguments) => members::run(arguments).await,
         ClientCommand::Upgrade(arguments) => upgrade::run(arguments).await,
         ClientCommand::Top(arguments) => top::run(arguments).await,
+        ClientCommand::Tap(arguments) => tap::run(arguments).await,
         ClientCommand::Check(arguments) => check::run(arguments).await,
         ClientCommand::Support(arguments) => support::run(arguments, binary.release).await,
         ClientCommand::Auth(command) => auth::run(command).await,

@@ -6,6 +6,7 @@
 //!  status, stored objects ---> check (what is wrong, and what to do)
 //!  state, change or outage, health, metrics ---> plan (where traffic would go)
 //!  state, question ---> access_review (who may do or call what, and why)
+//!  gateways' calls, liveness, user ---> tap (what a watcher sees, and what is missing)
 //!  observed calls ---> suggest (an AccessPolicy that allows them)
 //! ```
 
@@ -21,5 +22,6 @@ pub mod origins;
 pub mod past_callers;
 pub mod plan;
 pub mod suggest;
+pub mod tap;
 pub mod view;
 pub mod visibility;

@@ -137,3 +137,13 @@ pub(crate) const CALLER_BACKENDS_MAX: usize = 4;
 pub(crate) const CALLER_CUT_OFF_TIME: Duration = Duration::from_secs(15 * 60);
 /// Refusals in a row after which a served caller needs attention. One or two may be wrong requests.
 pub(crate) const CALLER_REFUSALS_MIN: u64 = 3;
+
+// taps
+
+/// Calls that all busy gateways together send for one poll, of which a tenth is delivered. The
+/// surplus lets one busy gateway use what the quiet ones leave.
+pub(crate) const TAP_CALLS_COLLECTED_MAX: usize = 10 * TAP_CALLS_PER_POLL_MAX;
+/// One in so many gateways counts as busy in any case, which bounds a sudden burst.
+pub(crate) const TAP_BUSY_DIVISOR: usize = 10;
+/// Uncovered gateways that one warning names, and warnings of one update.
+pub(crate) const TAP_NAMED_MAX: usize = 10;

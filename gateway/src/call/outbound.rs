@@ -348,10 +348,11 @@ impl Outbound<'_> {
         let AttemptError { failure, reason, rejection, can_replay } = failed;
         let rejection = rejection.map(|it| admission::add_caller_address(it, &self.flow.caller));
         state.last_error = rejection.or(state.last_error.take());
-        let cluster = match &chosen.target {
-            CallTarget::Local(_) => &tables.local.cluster,
-            CallTarget::Remote(peer) => &peer.cluster,
+        let (cluster, target): (_, &dyn std::fmt::Display) = match &chosen.target {
+            CallTarget::Local(address) => (&tables.local.cluster, address),
+            CallTarget::Remote(peer) => (&peer.cluster, &peer.gateway),
         };
+        self.flow.note_failed_attempt((cluster, target), reason, self.shared);
         let attempt =
             FailedAttempt { target: chosen.target.as_tried(), cluster, failure, can_replay };
         match self.retries.handle_failure(attempt, Instant::now().into_std()) {

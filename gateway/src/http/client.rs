@@ -155,7 +155,9 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
                 ((!is_reusable).then_some(close), status)
             }
             Err(RequestAbort::Local(reply)) => {
-                let reply = self.retryable_if_pending(reply, head, flow).for_caller(&flow.caller);
+                let reply = self.retryable_if_pending(reply, head, flow);
+                flow.note_error_text(&reply.text, &self.http.shared);
+                let reply = reply.for_caller(&flow.caller);
                 flow.record_failure(reply.code, reply.reason);
                 let is_sent = self.write(reply.encode(connection, Some(head))).await;
                 (after(is_sent), reply.status.into())
@@ -164,6 +166,7 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
                 (after(self.write(reply.encode(connection, head)).await), reply.status.into())
             }
             Err(RequestAbort::Reset(rejection)) => {
+                flow.note_error_text(&rejection.text, &self.http.shared);
                 flow.record_failure(rejection.code, rejection.reason);
                 (Some(CloseMode::Reset), ResponseStatus::default())
             }

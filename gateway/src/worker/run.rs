@@ -173,6 +173,7 @@ impl Worker {
         self.shared.health.state.borrow_mut().handle_timeout(now);
         self.shared.health.dispatch_notices();
         self.shared.telemetry.flush();
+        self.shared.telemetry.taps.handle_timeout(now);
         if reset_if_due(&mut timers.summary, limits::SUMMARY_INTERVAL) {
             let Tables { snapshot, local, .. } = &*self.shared.tables.current();
             self.shared.health.state.borrow_mut().handle_utilization(snapshot, local, now);

@@ -4,4 +4,5 @@
 pub mod access_log;
 pub mod limits;
 pub mod side;
+pub mod tap;
 pub mod trace;

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+pub(crate) use rialto_types::limits::*;
+
 // access log
 
 /// Bytes of records passed to the writer in one batch, and the longest that a record waits.
@@ -20,3 +22,8 @@ pub(crate) const ACCESS_LOG_BUFFERS_MAX: usize = 256;
 /// Spans that a worker batches for the exporter, because waking it costs as much as creating a
 /// span. Each worker tick flushes a partial batch.
 pub(crate) const SPAN_BATCH_MAX: usize = 64;
+
+// taps
+
+/// Taps at one gateway: those of three control plane nodes. Each call is compared with all.
+pub(crate) const TAPS_MAX: usize = 48;

@@ -37,7 +37,7 @@ viewService explainRequest                 -  x  x  x  x   x       -        x  x
 explainEdgeRequest                         -  .  .  .  .   .       -        .  .  .  .
 shiftService unshiftService                -  x  -  x  -   x       -        -  x  -  x
 beginRollout steerRollout                  -  x  -  x  -   x       -        -  x  -  x
-startFault stopFaults                      -  x  -  x  -   x       -        -  x  -  x
+startFault stopFaults tapService           -  x  -  x  -   x       -        -  x  -  x
 suggestPolicy getServiceApi                -  x  x  x  x   x       -        x  x  x  x
 whoCanCall                                 -  -  x  x  x   x       -        x  x  x  x
 rehearseOutage                             -  x  x  x  x   x       x        x  x  x  x

@@ -4,6 +4,7 @@ use crate::limits;
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use rialto_types::api::WatchEvent;
+use serde::de::DeserializeOwned;
 
 /// The events of one watch.
 #[derive(Debug)]
@@ -19,6 +20,11 @@ impl WatchEvents {
 
     /// The next event; `None` when the stream ended. Reconnect with the last revision seen.
     pub async fn next(&mut self) -> Option<WatchEvent> {
+        self.next_as().await
+    }
+
+    /// The next event that `T` can read from `{"event": NAME, "data": DATA}`.
+    pub(super) async fn next_as<T: DeserializeOwned>(&mut self) -> Option<T> {
         loop {
             while let Some(end) = self.buffer.windows(2).position(|pair| pair == b"\n\n") {
                 let block: Vec<u8> = self.buffer.drain(..end + 2).collect();
@@ -37,7 +43,7 @@ impl WatchEvents {
     }
 }
 
-fn parse(block: &str) -> Option<WatchEvent> {
+fn parse<T: DeserializeOwned>(block: &str) -> Option<T> {
     let mut name = "";
     let mut data = String::new();
     for line in block.lines() {

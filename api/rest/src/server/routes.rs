@@ -4,6 +4,7 @@
 mod oidc;
 mod review;
 mod suggest;
+mod tap;
 
 use std::sync::LazyLock;
 
@@ -97,6 +98,7 @@ pub(super) fn routes() -> ApiRoutes {
     rollout_routes(&mut routes);
     fault_routes(&mut routes);
     suggest::add(&mut routes);
+    tap::add(&mut routes);
     admin_routes(&mut routes);
     operation_routes(&mut routes);
     session_routes(&mut routes);

@@ -208,6 +208,7 @@ impl SnapshotSession<'_> {
                     self.handle_delta(delta, assembly, &sender).await?
                 }
                 Some(FromBridge::Explain(question)) => self.explain(question, &sender),
+                Some(FromBridge::Tap(question)) => self.poll_tap(question, &sender),
                 Some(FromBridge::Shares(shares)) => self.handle_shares(&shares),
                 Some(FromBridge::Heartbeat(heartbeat)) => {
                     takes_traffic = heartbeat.takes_traffic;
@@ -326,6 +327,23 @@ impl SnapshotSession<'_> {
             }
         });
     }
+
+    /// Like [`Self::explain`], but never fills the queue that acknowledgements need.
+    fn poll_tap(&self, question: ExplainQuestion, sender: &mpsc::Sender<SubscriberMessage>) {
+        let receiver = self.receiver.clone();
+        let sender = sender.clone();
+        tokio::spawn(async move {
+            let result = match serde_json::from_slice(&question.request) {
+                Ok(poll) => receiver.poll_tap(poll).await,
+                Err(_) => Err(Problem::new(Code::Unparsable, "its release lacks this filter")),
+            };
+            if sender.capacity() > limits::SUBSCRIBER_QUEUE / 2 {
+                let answer = ToBridge::Explained(explain_answer(question.id, &result));
+                // The tap names a gateway that does not respond.
+                let _ = send(&sender, answer).await;
+            }
+        });
+    }
 }
 
 fn explain_answer<T: serde::Serialize>(id: u64, result: &Result<T, Problem>) -> ExplainAnswer {
@@ -353,6 +371,7 @@ async fn open_stream(
         version: env!("CARGO_PKG_VERSION").into(),
         format: Format::CURRENT.into(),
         replaced_generation,
+        takes_taps: true,
     };
     send(&sender, ToBridge::Hello(hello)).await?;
     let mut client = ControlClient::new(channel)

@@ -21,6 +21,7 @@ use rialto_wire::heartbeat::{HeartbeatTick, HeartbeatTimer};
 use tokio::sync::{mpsc, oneshot};
 use tonic::{Status, Streaming};
 
+use super::tap_targets::{GatewayCall, TapTargets};
 use super::{StreamEnded, build_heartbeat};
 use crate::limits;
 use crate::mutex::lock;
@@ -30,25 +31,25 @@ use crate::quota::NodeQuotas;
 use crate::service::restored::{all_reported, is_recently_restored, reconcile_after_restore};
 use crate::traffic::{PushError, TrafficStore};
 
-type ExplainCall = (Bytes, oneshot::Sender<ExplainAnswer>);
-
-/// What this node exchanges with its subscribers: snapshots, rate limit shares, traffic statistics
-/// and `explain` requests.
+/// What this node exchanges with its subscribers: snapshots, rate limit shares, traffic
+/// statistics, taps and `explain` requests.
 #[derive(Debug)]
 pub(in crate::service) struct Subscribers {
     pub(in crate::service) publisher: Publisher,
     pub(in crate::service) quotas: NodeQuotas,
     pub(in crate::service) traffic: Arc<TrafficStore>,
+    pub(in crate::service) taps: TapTargets,
     /// The gateways that can serve `explain` requests.
-    explain_queues: Mutex<BTreeMap<SubscriberKey, mpsc::Sender<ExplainCall>>>,
+    explain_queues: Mutex<BTreeMap<SubscriberKey, mpsc::Sender<GatewayCall>>>,
 }
 
 impl Subscribers {
     pub(in crate::service) fn new(publisher: Publisher, traffic: Arc<TrafficStore>) -> Self {
-        Self { publisher, quotas: NodeQuotas::default(), traffic, explain_queues: Mutex::default() }
+        let (quotas, taps) = (NodeQuotas::default(), TapTargets::default());
+        Self { publisher, quotas, traffic, taps, explain_queues: Mutex::default() }
     }
 
-    fn open_explain_queue(&self, key: &SubscriberKey) -> mpsc::Receiver<ExplainCall> {
+    fn open_explain_queue(&self, key: &SubscriberKey) -> mpsc::Receiver<GatewayCall> {
         let (sender, receiver) = mpsc::channel(limits::EXPLAIN_QUEUE_MAX);
         if matches!(key.role, Role::Gateway | Role::Edge) && !is_replaced(&key.id) {
             lock(&self.explain_queues).insert(key.clone(), sender);
@@ -63,7 +64,7 @@ impl Subscribers {
         gateway: Option<&InstanceId>,
         request: Bytes,
     ) -> Option<ExplainAnswer> {
-        let candidates: Vec<mpsc::Sender<ExplainCall>> = {
+        let candidates: Vec<mpsc::Sender<GatewayCall>> = {
             let mut open = lock(&self.explain_queues);
             open.retain(|_, sender| !sender.is_closed());
             // An edge responds only if it is named.
@@ -87,6 +88,22 @@ impl Subscribers {
             }
         }
         None
+    }
+}
+
+/// The requests that one gateway has not responded to.
+#[derive(Default)]
+struct PendingCalls {
+    last_id: u64,
+    replies: BTreeMap<u64, oneshot::Sender<ExplainAnswer>>,
+}
+
+impl PendingCalls {
+    fn add(&mut self, (request, reply): GatewayCall) -> ExplainQuestion {
+        self.replies.retain(|_, reply| !reply.is_closed());
+        self.last_id += 1;
+        self.replies.insert(self.last_id, reply);
+        ExplainQuestion { id: self.last_id, request }
     }
 }
 
@@ -130,7 +147,9 @@ impl Subscription {
         // An edge runs in a team's namespace, so it must not choose its cluster's virtual IPs.
         let addresses: &[u8] = if *role == Role::Edge { &[] } else { &hello.addresses[..] };
         let ready = reconcile_after_restore(&self.node, cluster, current, addresses);
-        let Err(reason) = self.serve(incoming, cursor, stream, ready).await;
+        let edge = self.edge_gateway.clone();
+        let polls = self.subscribers.taps.register(&self.key, edge, hello.takes_taps);
+        let Err(reason) = self.serve(incoming, polls, cursor, stream, ready).await;
         self.node.liveness.lock().subscriber_closed(&self.key, stream);
         tracing::info!(%cluster, %role, %id, %reason, "subscriber disconnected");
     }
@@ -151,6 +170,7 @@ impl Subscription {
     async fn serve(
         &self,
         mut incoming: Streaming<SubscriberMessage>,
+        mut polls: mpsc::Receiver<GatewayCall>,
         mut cursor: DeltaCursor,
         stream: StreamId,
         ready: impl Future<Output = ()>,
@@ -162,8 +182,7 @@ impl Subscription {
         let gateway = self.gateway_key();
         let mut shares = self.subscribers.quotas.watch_shares();
         let mut explains = self.subscribers.open_explain_queue(&self.key);
-        let mut pending: BTreeMap<u64, oneshot::Sender<ExplainAnswer>> = BTreeMap::new();
-        let mut explain_id = 0;
+        let mut pending = PendingCalls::default();
         let mut beat = HeartbeatTimer::default();
         loop {
             tokio::select! {
@@ -192,12 +211,10 @@ impl Subscription {
                         self.send(ToSubscriber::Delta(delta))?;
                     }
                 }
-                Some((request, reply)) = explains.recv() => {
-                    pending.retain(|_, reply| !reply.is_closed());
-                    explain_id += 1;
-                    pending.insert(explain_id, reply);
-                    self.send(ToSubscriber::Explain(ExplainQuestion { id: explain_id, request }))?;
+                Some(call) = explains.recv() => {
+                    self.send(ToSubscriber::Explain(pending.add(call)))?;
                 }
+                Some(call) = polls.recv() => self.send_tap_poll(pending.add(call))?,
                 Ok(()) = shares.changed(), if gateway.is_some() => {
                     let given = shares.borrow_and_update().clone();
                     if let Some(shares) = gateway.as_ref().and_then(|name| given.get(name)) {
@@ -225,12 +242,18 @@ impl Subscription {
         Ok(self.replies.try_send(Ok(message))?)
     }
 
+    /// Skips a subscriber that is behind, because a tap must not get it disconnected.
+    fn send_tap_poll(&self, poll: ExplainQuestion) -> Result<(), StreamEnded> {
+        let has_room = self.replies.capacity() > limits::SUBSCRIBER_QUEUE / 2;
+        if has_room { self.send(ToSubscriber::Tap(poll)) } else { Ok(()) }
+    }
+
     fn handle(
         &self,
         message: FromSubscriber,
         stream: StreamId,
         cursor: &mut DeltaCursor,
-        pending: &mut BTreeMap<u64, oneshot::Sender<ExplainAnswer>>,
+        pending: &mut PendingCalls,
     ) {
         match message {
             FromSubscriber::Ack(revision) => {
@@ -246,7 +269,7 @@ impl Subscription {
                 self.node.liveness.lock().subscriber_refused(&self.key, stream, reason);
             }
             FromSubscriber::Explained(response) => {
-                if let Some(reply) = pending.remove(&response.id) {
+                if let Some(reply) = pending.replies.remove(&response.id) {
                     // The caller may have given up.
                     let _ = reply.send(response);
                 }

@@ -332,6 +332,7 @@ impl<R: ChunkSource, W: ChunkSink> OutboundRequest<'_, '_, '_, '_, R, W> {
                 upstream_error(AttemptFailure::Reset, text)
             }
             ExchangeError::RetriableStatus(status) => {
+                flow.timing.retried_status.set(Some(status));
                 let text =
                     format!("the service responded with {status}, and the retry got no response");
                 upstream_error(AttemptFailure::Status, &text)

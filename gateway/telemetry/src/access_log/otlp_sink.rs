@@ -103,7 +103,7 @@ pub(crate) fn to_otlp_log(line: &[u8]) -> Option<OtlpLog> {
 }
 
 /// Parses the trace id and span id from a `traceparent` value.
-fn parse_traceparent(traceparent: &str) -> Option<(u128, u64)> {
+pub(crate) fn parse_traceparent(traceparent: &str) -> Option<(u128, u64)> {
     let mut parts = traceparent.split('-').skip(1);
     let trace = u128::from_str_radix(parts.next()?, 16).ok()?;
     Some((trace, u64::from_str_radix(parts.next()?, 16).ok()?))

@@ -114,7 +114,7 @@ impl Operation {
             }),
             "createJoinToken" => json!({ "role": "agent", "cluster": "east" }),
             "shiftService" => json!({ "weights": { next: 1 } }),
-            "unshiftService" => json!({}),
+            "unshiftService" | "tapService" => json!({}),
             "beginRollout" => teams::rollout(team),
             "startFault" => json!({ "for": "5m", "percent": 2, "abort": 503 }),
             "explainRequest" => {
