@@ -16,13 +16,14 @@ chmod 0755 "$root"
 install_binary "$binary" "$root/usr/bin/rialto"
 install -D -m 0644 -t "$root/usr/lib/systemd/system" deploy/systemd/*.service
 install -D -m 0644 -t "$root/usr/lib/sysusers.d" deploy/systemd/rialto.conf
-install -D -m 0644 -t "$root/usr/share/doc/rialto" docs/*.md docs/*.png
-cp -r --no-preserve=mode docs/reference docs/tasks "$documents"/* "$root/usr/share/doc/rialto"
+install -d -m 0755 "$root/usr/share/doc/rialto"
+cp -r --no-preserve=mode "$documents"/* "$root/usr/share/doc/rialto"
 # Minimal systems leave out all documentation but this file, so it has the notices too.
 cat "$root"/usr/share/doc/rialto/{LICENSE,THIRD-PARTY-NOTICES.txt} >"$root/usr/share/doc/rialto/copyright"
 rm "$root"/usr/share/doc/rialto/{LICENSE,THIRD-PARTY-NOTICES.txt}
 install -d -m 0755 "$root/etc/rialto" "$root/usr/share/rialto"
 cp -r --no-preserve=mode deploy/helm "$root/usr/share/rialto"
+python3 -B deploy/release/manual.py "$root"
 
 # The newest glibc that the binary names. Packed relocations came with 2.36.
 libc="$(readelf --version-info "$binary" | sed 's/GLIBC_ABI_DT_RELR/GLIBC_2.36/' |

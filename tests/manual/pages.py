@@ -2,6 +2,7 @@
 
 import re
 import textwrap
+from collections import Counter
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -37,3 +38,17 @@ def blocks(page: Path) -> list[Block]:
 
 def prose(page: Path) -> str:
     return FENCE.sub("", page.read_text())
+
+
+def links(page: Path) -> list[tuple[Path, str]]:
+    """The file and anchor of each link into the repository."""
+    targets = re.findall(r"\]\(([^)\s]+)\)", re.sub(r"`[^`\n]*`", "", prose(page)))
+    local = (target.partition("#") for target in targets if "://" not in target)
+    return [((page.parent / path).resolve() if path else page, anchor) for path, _, anchor in local]
+
+
+def anchors(page: Path) -> set[str]:
+    """The anchors that GitHub gives to the page's headings."""
+    headings = re.findall(r"^#+ (.*)$", prose(page), re.MULTILINE)
+    slugs = Counter(re.sub(r"[^\w -]", "", it.lower()).replace(" ", "-") for it in headings)
+    return {f"{slug}-{n}" if n else slug for slug, count in slugs.items() for n in range(count)}

@@ -1,24 +1,8 @@
 """Every link in the manual leads to a file and a heading that exist."""
 
-import re
-from collections import Counter
 from pathlib import Path
 
-from manual.pages import DOCS, ROOT, manual, name_of, prose
-
-
-def links(page: Path) -> list[tuple[Path, str]]:
-    """The file and anchor of each link into the repository."""
-    targets = re.findall(r"\]\(([^)\s]+)\)", re.sub(r"`[^`\n]*`", "", prose(page)))
-    local = (target.partition("#") for target in targets if "://" not in target)
-    return [((page.parent / path).resolve() if path else page, anchor) for path, _, anchor in local]
-
-
-def anchors(page: Path) -> set[str]:
-    """The anchors that GitHub gives to the page's headings."""
-    headings = re.findall(r"^#+ (.*)$", prose(page), re.MULTILINE)
-    slugs = Counter(re.sub(r"[^\w -]", "", it.lower()).replace(" ", "-") for it in headings)
-    return {f"{slug}-{n}" if n else slug for slug, count in slugs.items() for n in range(count)}
+from manual.pages import DOCS, ROOT, anchors, links, manual, name_of
 
 
 def test_links_and_anchors_exist() -> None:

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from manual.pages import anchors, links
 from release.test_version import ROOT, VERSION
 
 ARCHITECTURE = {"x86_64": "amd64", "aarch64": "arm64"}[os.uname().machine]
@@ -82,6 +83,21 @@ def test_the_package_upgrades_earlier_ones_and_has_the_notices(dist: Path, tmp_p
     run("dpkg-deb", "--extract", dist / PACKAGE, tmp_path)
     licences = (tmp_path / "usr/share/doc/rialto/copyright").read_text()
     assert licences.endswith((dist / f"{NAME}.notices.txt").read_text())
+
+
+def test_the_links_of_the_packaged_manual_stay_in_the_package(dist: Path, tmp_path: Path) -> None:
+    run("dpkg-deb", "--extract", dist / PACKAGE, tmp_path)
+    manual = tmp_path / "usr/share/doc/rialto"
+    found = {(page, *link) for page in manual.rglob("*.md") for link in links(page)}
+    dead = [
+        f"{page.relative_to(manual)}: {target}#{anchor}"
+        for page, target, anchor in sorted(found)
+        if not target.exists() or (anchor and anchor not in anchors(target))
+    ]
+    assert not dead, f"{len(dead)} dead links:\n" + "\n".join(dead)
+    unit = tmp_path / "usr/lib/systemd/system/rialto-edge.service"
+    assert {unit, manual / "examples/bookstore"} <= {target for _, target, _ in found}
+    assert "(`CONTRIBUTING.md` in the source code)" in (manual / "testing.md").read_text()
 
 
 @pytest.mark.parametrize("transport", ["oci-archive", "docker-archive"])
