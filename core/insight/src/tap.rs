@@ -185,3 +185,6 @@ fn redact(call: &mut TappedCall, tapped: &ServiceName, may_read: &dyn Fn(&str) -
         call.cause = Code::from_text(code).map(|code| code.title().to_owned());
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -108,3 +108,6 @@ impl OpenTap {
             && min_duration.is_none_or(|min| Duration::from_micros(record.duration_us) >= min)
     }
 }
+
+#[cfg(test)]
+mod tests;

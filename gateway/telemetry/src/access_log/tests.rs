@@ -132,7 +132,7 @@ impl Write for Stuck {
     }
 }
 
-fn names() -> (SpiffeId, ClusterName, ServiceName) {
+pub(crate) fn names() -> (SpiffeId, ClusterName, ServiceName) {
     let caller = "spiffe://east.rialto/ns/books/sa/productpage";
     (
         caller.parse().expect("valid"),
@@ -141,7 +141,7 @@ fn names() -> (SpiffeId, ClusterName, ServiceName) {
     )
 }
 
-fn record<'a>(
+pub(crate) fn record<'a>(
     caller: &'a SpiffeId,
     cluster: &'a ClusterName,
     service: &'a ServiceName,
