@@ -49,7 +49,7 @@ UI_SOURCES := api/openapi.json ui/index.html ui/vite.config.ts \
   test-clients test-clients-fast test-networks test-registries test-stateful \
   test-without-binary test-with-binary build-tests test-page-alone test-page-demo \
   test-model test-soak simulate test-api test-sso test-sso-debug \
-  test-throughput test-overload test-rust test-page bench bench-page bench-access bench-budget \
+  test-throughput test-overload test-rust test-page bench bench-page bench-access bench-budget bench-tap \
   bench-hosts bench-kubernetes bench-routes bench-scale screenshots check build ui \
   check-format check-dependencies check-rust check-page check-scripts page dist test-release test-deb \
   setup-demo setup-test setup-python setup-dist setup-gate
@@ -184,6 +184,9 @@ bench-access: $(BUILD_UNLESS_GIVEN) ## time who-can-call, history and who-can wi
 
 bench-budget: $(BUILD_UNLESS_GIVEN) ## time one team's changes while another uses its whole budget
 	bench/budget.py $(RIALTO) $(ARGS)
+
+bench-tap: $(BUILD_UNLESS_GIVEN) ## measure a loaded gateway's CPU without a tap, with one, and with one that is not read
+	bench/tap.py $(RIALTO) $(ARGS)
 
 bench-hosts: $(BUILD_UNLESS_GIVEN) ## measure a host proxy, the loss of a gateway machine, and 1,000 joining hosts, as root
 	RIALTO=$(RIALTO) bench/hosts.sh $(ARGS)
