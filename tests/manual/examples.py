@@ -11,7 +11,7 @@ DURATION = r"(?:\d+(?:\.\d+)?(?:us|µs|ms|s|m|h))+"
 DECIMAL = r"\d+\.\d+"
 VOLATILE = re.compile(rf"(?<![\w./])(?:({TIMESTAMP})|({DURATION})|({DECIMAL}))(?!\w|\.\d)")
 READ_ONLY = re.compile(
-    r"(curl|grep|tail) |rialto rollout$|rialto (audit|plan|rehearse|suggest) |"
+    r"(curl|grep|tail) |rialto rollout$|rialto (audit|plan|rehearse|suggest|tap) |"
     r"rialto (auth|check|demo exec|describe|explain|get|history|members|status|top|who-can-call)"
     r"\b(?! remove)"
 )
