@@ -1,7 +1,9 @@
 //! Groups the commands in the top-level help by task. `-h` fits one screen, and `--help` describes
 //! every command.
 
-use clap::Command;
+use std::ffi::OsString;
+
+use clap::{Command, Parser};
 
 /// The commands of an ordinary day, which come first.
 const EVERYDAY: [&str; 12] = [
@@ -29,7 +31,16 @@ const TEMPLATE: &str = "\
 /// The width of the column of names.
 const NAME_WIDTH: usize = 14;
 
-pub(crate) fn grouped(root: Command) -> Command {
+/// Like `Parser::parse_from`, with the grouped help.
+pub(crate) fn parse<T: Parser>(words: Vec<OsString>) -> T {
+    let mut root = grouped(T::command());
+    let parsed = root.try_get_matches_from_mut(words).and_then(|mut matches| {
+        T::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut root))
+    });
+    parsed.unwrap_or_else(|error| error.exit())
+}
+
+fn grouped(root: Command) -> Command {
     let style = root.get_styles().get_header();
     let heading = |title: &str| format!("{style}{title}:{style:#}\n");
     let describe = |names: &[&str]| -> String {

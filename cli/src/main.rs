@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use clap::{CommandFactory as _, FromArgMatches as _, Parser};
+use clap::{CommandFactory as _, Parser};
 use rialto_client::binary::Binary;
 use rialto_client::{commands, generate, print};
 
@@ -44,7 +44,8 @@ fn main() -> ExitCode {
         commit: env!("RIALTO_COMMIT"),
         commands: Arguments::command,
     };
-    match parse().command {
+    let words = commands::reorder_common_options(std::env::args_os());
+    match help::parse::<Arguments>(words).command {
         RootCommand::Client(command) => commands::run(command, &binary),
         #[cfg(target_os = "linux")]
         RootCommand::Machine(command) => match allocator::release_periodically() {
@@ -53,15 +54,6 @@ fn main() -> ExitCode {
         },
         RootCommand::Tool(tool) => print::finish(generate::run(&tool, &binary)),
     }
-}
-
-fn parse() -> Arguments {
-    let mut root = help::grouped(Arguments::command());
-    let words = commands::reorder_common_options(std::env::args_os());
-    let parsed = root.try_get_matches_from_mut(words).and_then(|mut matches| {
-        Arguments::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut root))
-    });
-    parsed.unwrap_or_else(|error| error.exit())
 }
 
 #[cfg(test)]

@@ -20,7 +20,8 @@ pub enum SuggestCommand {
 /// Print an AccessPolicy that allows only the known callers of a service
 ///
 /// Nothing is applied. The control plane remembers callers for 30 days. The policy is in audit
-/// mode, because rarer ones are missing from it: apply it, watch what it would deny, and then enforce it.
+/// mode, because rarer ones are missing from it: apply it, watch what it would deny, and then
+/// enforce it.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
