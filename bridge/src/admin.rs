@@ -74,7 +74,8 @@ impl Admin for BridgeAdmin {
         let status = self.node.raft.status().borrow().clone();
         let phases: Vec<RolloutPhase> = {
             let state = self.node.store.read();
-            state.rollouts().map(|(_, rollout)| rollout.phase).collect()
+            let staged = state.staged_changes().map(|(_, change)| change.phase);
+            state.rollouts().map(|(_, rollout)| rollout.phase).chain(staged).collect()
         };
         self.node.metrics.render(&status, &phases, &self.problems.borrow())
     }

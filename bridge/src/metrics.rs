@@ -79,7 +79,7 @@ impl Metrics {
         let help = "Traffic reports that gateways sent to this node";
         registry.register("traffic_reports", help, traffic_reports.clone());
         let rollouts = Family::<PhaseLabel, Gauge>::default();
-        let help = "Services by the phase of their last rollout";
+        let help = "Rollouts and staged changes by their phase";
         registry.register("rollouts", help, rollouts.clone());
         let checks = Family::<CheckLabels, Gauge>::default();
         let help = "Failures and warnings of `rialto check`, by subject";

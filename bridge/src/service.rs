@@ -18,6 +18,7 @@ mod review;
 mod rollout;
 mod rotation;
 mod silence;
+mod staged;
 mod statements;
 mod status;
 mod steering;

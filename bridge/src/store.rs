@@ -220,6 +220,8 @@ fn is_write(action: &Action) -> bool {
             | Action::BeginRollout { .. }
             | Action::BeginServiceRollout { .. }
             | Action::SteerRollout { .. }
+            | Action::BeginStaged { .. }
+            | Action::SteerStaged { .. }
             | Action::SetDrained { .. }
             | Action::CreateApiToken { .. }
     )

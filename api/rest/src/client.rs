@@ -31,7 +31,8 @@ use rialto_types::error::Problem;
 use rialto_types::id::{ClusterName, InstanceId, Namespace, Revision, ServiceName};
 use rialto_types::object::{Document, Key, Kind, Resource};
 use rialto_types::resource::cluster::{JoinTokenIssued, JoinTokenRequest};
-use rialto_types::resource::rollout::{RolloutControl, RolloutRequest, Rollouts};
+use rialto_types::resource::rollout::{RolloutControl, RolloutRequest};
+use rialto_types::resource::staged::{Rollouts, StagedRequest, StagedWrites};
 use rialto_types::resource::statement::Handover;
 use rialto_types::traffic::{self, TrafficSummary};
 use rialto_types::view::services::{ServiceRow, ServicesView};
@@ -212,6 +213,17 @@ impl RestClient {
     ) -> ClientResult<WriteResponse> {
         let path = format!("/api/v1/namespaces/{}/rollouts/{}", parent.namespace, parent.name);
         self.write(Method::PUT, &path, Some(request), options).await
+    }
+
+    /// Writes routes and policies, and puts them in force cluster by cluster.
+    pub async fn begin_staged(
+        &self,
+        namespace: &Namespace,
+        request: &StagedRequest,
+        options: &WriteOptions,
+    ) -> ClientResult<StagedWrites> {
+        let path = format!("/api/v1/namespaces/{namespace}/staged-changes");
+        self.write(Method::POST, &path, Some(request), options).await
     }
 
     pub async fn control_rollout(

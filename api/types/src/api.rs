@@ -378,7 +378,7 @@ impl Explanation {
 #[serde(rename_all = "camelCase")]
 pub struct ExplainStep {
     /// `listener`, `name`, `route`, `access`, `health`, `cluster`, `gateway`, `endpoint`, `fault`,
-    /// `fallback`, `retry`.
+    /// `fallback`, `retry`, `staged`.
     pub stage: String,
     pub text: String,
 }

@@ -333,6 +333,14 @@ pub const ROLLOUT_STEP_MAX: Duration = Duration::from_secs(30 * 24 * 3600);
 pub const ROLLOUT_GUARDS_MAX: usize = 8;
 /// The default number of requests before guards can pass. With fewer, one error exceeds 1%.
 pub const ROLLOUT_REQUESTS_DEFAULT: u64 = 100;
+/// The default duration of each stage of a staged change: as long as the metrics that are retained.
+pub const STAGE_TIME_DEFAULT: Duration = Duration::from_secs(300);
+/// Stages of one change; a stage may have many clusters.
+pub const STAGES_MAX: usize = 16;
+/// Objects of one staged change: the routes and policies of a dozen services.
+pub const STAGED_OBJECTS_MAX: usize = 64;
+/// Callers whose denials a staged change accepts, at about 100 bytes each.
+pub const STAGED_CALLERS_MAX: usize = 128;
 
 // Imports on demand
 

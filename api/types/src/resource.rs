@@ -12,6 +12,7 @@ pub mod rollout;
 pub mod route;
 pub mod service;
 pub mod spec;
+pub mod staged;
 pub mod stateful;
 pub mod statement;
 pub mod subset;

@@ -16,6 +16,7 @@ use rialto_insight::check::{
 use rialto_insight::direct_access;
 use rialto_insight::origins::add_origins;
 use rialto_insight::visibility::Visibility;
+use rialto_operations::rollout::staged::explain_versions;
 use rialto_rest::secret::TokenSecret;
 use rialto_rest::server::{ApiResult, StatusApi};
 use rialto_routing::explain::explain;
@@ -92,7 +93,7 @@ impl StatusApi for DiagnosticsService {
                 let (_, gathered) = self.gather_liveness(user).await;
                 add_origins(&mut explanation, &origins, &gathered.merged.agents);
             }
-            return Ok(self.with_direct_access(user, &request.service, explanation).await);
+            return Ok(self.with_context(user, &request.service, explanation).await);
         }
         if let Some(gateway) = &request.gateway {
             let text = format!("gateway `{gateway}` of {} does not respond", request.from_cluster);
@@ -102,7 +103,7 @@ impl StatusApi for DiagnosticsService {
         let snapshot = Snapshot::from_entries(state.revision(), entries);
         let now = (Instant::now(), now());
         let explanation = explain(&snapshot, None, &request, now, rand::random());
-        Ok(self.with_direct_access(user, &request.service, explanation).await)
+        Ok(self.with_context(user, &request.service, explanation).await)
     }
 
     async fn explain_edge(
@@ -216,12 +217,17 @@ impl DiagnosticsService {
         (visibility, LivenessReports { merged, ..gathered })
     }
 
-    async fn with_direct_access(
+    async fn with_context(
         &self,
         user: &UserInfo,
         service: &ServiceName,
         mut explanation: Explanation,
     ) -> Explanation {
+        let is_staged = self.node.store.read().active_staged_changes().next().is_some();
+        if is_staged {
+            let state = self.node.visibility(user).state();
+            explanation.steps.splice(..0, explain_versions(&state, service));
+        }
         let is_denied = !self.node.store.read().definition(service).deny_direct.is_empty();
         if is_denied {
             let (visibility, gathered) = self.gather_liveness(user).await;

@@ -13,13 +13,15 @@ use rialto_insight::visibility::Visibility;
 use rialto_operations::rollout::{self, CanaryMetrics, NextAction, RolloutMonitor};
 use rialto_rest::server::{ApiResult, RolloutApi, WriteContext};
 use rialto_types::api::WriteResponse;
-use rialto_types::id::{Revision, ServiceName, Timestamp};
+use rialto_types::id::{Namespace, Revision, ServiceName, Timestamp};
 use rialto_types::rbac::UserInfo;
-use rialto_types::resource::rollout::{RolloutControl, RolloutRequest, Rollouts};
+use rialto_types::resource::rollout::{RolloutControl, RolloutRequest};
 use rialto_types::resource::route::BackendRef;
+use rialto_types::resource::staged::{Rollouts, StagedRequest, StagedWrites};
 use rialto_wire::identity::now;
 use tokio::time::MissedTickBehavior;
 
+use super::staged::{self, StagedChanges};
 use super::write::{write, write_proposal};
 use crate::limits;
 use crate::mutex::lock;
@@ -32,11 +34,13 @@ pub(super) struct RolloutService {
     traffic: Arc<TrafficStore>,
     /// This node's traffic statistics for each active rollout.
     monitors: Mutex<BTreeMap<ServiceName, RolloutMonitor>>,
+    staged: StagedChanges,
 }
 
 impl RolloutService {
     pub(super) fn new(node: Arc<Node>, traffic: Arc<TrafficStore>) -> Self {
-        Self { node, traffic, monitors: Mutex::default() }
+        let staged = StagedChanges::new(node.clone(), traffic.clone());
+        Self { node, traffic, monitors: Mutex::default(), staged }
     }
 
     /// Measures the current step of every rollout, and advances rollouts while this node is the
@@ -49,7 +53,7 @@ impl RolloutService {
             ticks.tick().await;
             let open = self.active_rollouts();
             lock(&self.monitors).retain(|service, _| open.iter().any(|(open, _)| open == service));
-            if open.is_empty() {
+            if !self.staged.retain_active() && open.is_empty() {
                 continue;
             }
             if !self.node.is_leader() {
@@ -57,6 +61,7 @@ impl RolloutService {
                 for (service, rollout) in &open {
                     self.update_monitor(service, rollout, &window);
                 }
+                self.staged.assess(&window).await;
                 continue;
             }
             // A new leader may not have applied its predecessor's commands yet.
@@ -88,6 +93,7 @@ impl RolloutService {
 
     async fn advance_rollouts(&self) {
         let window = self.traffic.fetch_window(&self.node.store).await;
+        self.staged.advance(&window).await;
         for (service, rollout) in self.active_rollouts() {
             let state = self.node.store.copy();
             if state.awaits_stated_route(&service, now()) {
@@ -148,6 +154,15 @@ impl RolloutApi for RolloutService {
         write_proposal(&self.node, proposal, context).await
     }
 
+    async fn begin_staged(
+        &self,
+        namespace: Namespace,
+        request: StagedRequest,
+        context: WriteContext,
+    ) -> ApiResult<StagedWrites> {
+        self.staged.begin(namespace, request, context).await
+    }
+
     async fn control(
         &self,
         parent: ServiceName,
@@ -155,12 +170,18 @@ impl RolloutApi for RolloutService {
         context: WriteContext,
     ) -> ApiResult<WriteResponse> {
         self.node.read_barrier().await?;
-        let action = self.node.store.read().control_action(&parent, steer)?;
-        write(&self.node, action, context).await
+        let mut actions =
+            staged::control_actions(&self.node.store.copy(), &parent, steer, &context.user)?;
+        let last = actions.pop().expect("without an action there is an error");
+        for action in actions {
+            write(&self.node, action, context.clone()).await?;
+        }
+        write(&self.node, last, context).await
     }
 
     async fn list(&self, user: &UserInfo) -> ApiResult<Rollouts> {
         self.node.read_barrier().await?;
+        let staged = self.staged.list(user).await;
         let window = if self.active_rollouts().is_empty() {
             None
         } else {
@@ -175,6 +196,6 @@ impl RolloutApi for RolloutService {
             let (stats, now) = stats.unwrap_or_else(|| (CanaryMetrics::default(), now()));
             rollout::status(&state, service, stored, &stats, now)
         });
-        Ok(Rollouts { items: items.collect() })
+        Ok(Rollouts { items: items.collect(), staged })
     }
 }

@@ -23,6 +23,12 @@ pub(crate) const CLEANUP_TIMEOUT: Duration = Duration::from_secs(60);
 /// The default step duration of `shift --steps`: the period for which traffic statistics are
 /// retained.
 pub(crate) const ROLLOUT_STEP_DEFAULT: Duration = Duration::from_secs(300);
+/// How often `rollout wait` asks. The leader decides every two seconds.
+pub(crate) const ROLLOUT_POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// How long it keeps asking a control plane that fails: enough for a restart and an election.
+pub(crate) const ROLLOUT_OUTAGE_MAX: Duration = Duration::from_secs(60);
+/// How long `--wait` waits for gateways by default; a healthy one takes milliseconds.
+pub(crate) const WAIT_TIME_DEFAULT: Duration = Duration::from_secs(60);
 /// `--wait` polls every tenth of the time waited so far, within these limits. Most changes are live
 /// within milliseconds, and users do not notice 200 ms.
 pub(crate) const WAIT_POLL_INTERVAL_MIN: Duration = Duration::from_millis(10);

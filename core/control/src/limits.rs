@@ -115,6 +115,10 @@ pub(crate) const ROLLOUTS_MAX: usize = 1_024;
 /// How much longer than `every` a step may wait for its guards by default: enough for 100 requests
 /// at 1 % of five requests a second.
 pub(crate) const ROLLOUT_OVERTIME_DEFAULT: Duration = Duration::from_secs(3_600);
+/// The share of errors, and of denials, that a staged change without guards may add: 1 %.
+pub(crate) const STAGED_FAILURES_DEFAULT_PPM: u32 = 10_000;
+/// The share of a stage's calls that a TrafficPolicy may drive to other clusters by default: 10 %.
+pub(crate) const STAGED_FAILOVER_DEFAULT_PPM: u32 = 100_000;
 /// How long a rollout waits for a stated route that was deleted. A sync that replaces an object
 /// creates it again within seconds.
 pub(crate) const ROLLOUT_ROUTE_GRACE: Duration = Duration::from_secs(30);

@@ -34,7 +34,7 @@ use crate::state::catalog::export_grants;
 use crate::state::catalog::imports;
 use crate::state::catalog::stateful;
 use crate::state::catalog::vip;
-use crate::state::traffic::rollout;
+use crate::state::traffic::{rollout, staged};
 
 pub mod access;
 pub mod catalog;
@@ -112,6 +112,8 @@ pub struct State {
     history: CowArc<HistoryLog>,
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     rollouts: Map<ServiceName, rollout::RolloutRecord>,
+    #[serde(default, skip_serializing_if = "Map::is_empty")]
+    staged: Map<u64, staged::StagedRecord>,
     #[serde(default, skip_serializing_if = "Map::is_empty")]
     rollbacks: Map<ServiceName, Vec<RolledBack>>,
     #[serde(default, skip_serializing_if = "is_none_ended")]
@@ -324,6 +326,10 @@ impl State {
             Action::SteerRollout { parent, began, order } => {
                 self.transition_rollout(&parent, began, order, at)
             }
+            Action::BeginStaged { puts, plan } => self.begin_staged(puts, *plan, at),
+            Action::SteerStaged { id, began, order } => {
+                self.transition_staged(id, began, order, at)
+            }
             Action::SetDrained { cluster, drained } => self.set_drained(&cluster, drained, at),
             Action::AdmitAgent { cluster, token } => self.admit_agent(&cluster, token, at),
             Action::AdoptAddresses { cluster, addresses } => {
@@ -343,6 +349,7 @@ impl State {
     fn commit(&mut self, mut effect: Effect, entry: HistoryEntry, at: ApplyContext) -> ApplyResult {
         self.revision = at.revision;
         self.settle_statements(&mut effect, at);
+        self.settle_staged(&mut effect, at);
         self.reconcile_stateful(&mut effect, at.now);
         effect.touched.extend(self.reconcile_vips(&effect.services, at.now).map(service_key));
         let changed: Vec<Key> = effect.touched.into_iter().collect();

@@ -61,6 +61,9 @@ fn stated_by(unreachable: bool, cluster: ClusterName, status: StatementStatus) -
         }
         StatementVerdict::Forbidden { message } => ("Forbidden", Some(message)),
         StatementVerdict::Invalid { message } => ("Invalid", Some(message)),
+        StatementVerdict::Staging { message } => ("Staging", Some(message)),
+        StatementVerdict::Halted { message } => ("Halted", Some(message)),
+        StatementVerdict::Reverted { message } => ("Reverted", Some(message)),
     };
     StatedBy {
         cluster,

@@ -18,6 +18,10 @@ pub(crate) const ROLLOUT_RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 pub(crate) const ROLLOUT_SIGNIFICANCE: f64 = 3.5;
 /// The share of 4xx responses that is taken as normal when no other backend got any requests.
 pub(crate) const ROLLOUT_CLIENT_ERRORS_ASSUMED: f64 = 0.5;
+/// Metrics that end less than this before a staged change are no baseline: clocks differ a little.
+pub(crate) const BASELINE_MARGIN: Duration = Duration::from_secs(1);
+/// Clusters that `explain` names for one version of a staged object: a line or two.
+pub(crate) const STAGED_NAMES_SHOWN_MAX: usize = 12;
 
 // network policies
 

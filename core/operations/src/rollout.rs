@@ -6,10 +6,12 @@
 //! ```
 //!
 //! A rollout never advances on missing, stale or insufficient metrics. It rolls back as soon as the
-//! available metrics violate a guard, or when a step reaches its deadline.
+//! available metrics violate a guard, or when a step reaches its deadline. The steps of a [`staged`]
+//! change are clusters in place of weights.
 
 mod guard;
 mod monitor;
+pub mod staged;
 
 use std::time::Duration;
 
@@ -19,7 +21,8 @@ use rialto_types::duration;
 use rialto_types::id::{ServiceName, Timestamp};
 use rialto_types::resource::rollout::{self, RolloutPhase};
 
-pub use monitor::{CanaryMetrics, RolloutMonitor};
+pub use guard::CanaryMetrics;
+pub use monitor::RolloutMonitor;
 
 /// What the leader should do with a rollout.
 #[derive(Debug, Clone, PartialEq)]
@@ -40,35 +43,67 @@ pub fn next_action(
     if let Some(why) = manual_change {
         return NextAction::Propose(RolloutTransition::GiveUp { why });
     }
-    let is_settled = monitor::observed_for(rollout, now).is_some();
+    let is_settled = monitor::observed_for(rollout.since, now).is_some();
     let plan = &rollout.plan;
-    if let Some(why) = guard::violation(plan, metrics).filter(|_| is_settled) {
+    let violation = guard::violation(&plan.guards, plan.requests, metrics)
+        .filter(|_| is_settled && metrics.rates.is_some());
+    let inconclusive =
+        inconclusive_reason(rollout, metrics, is_settled).filter(|_| !plan.guards.is_empty());
+    let step = StepState {
+        number: rollout.step,
+        is_last: rollout.is_last_step(),
+        phase: rollout.phase,
+        left: plan.every.saturating_sub(rollout.since.age(now)),
+        deadline: rollout.deadline().filter(|it| rollout.running_since().age(now) >= *it),
+    };
+    decide(step, violation, inconclusive)
+}
+
+/// Where a rollout of either kind is.
+#[derive(Debug, Clone, Copy)]
+struct StepState {
+    number: u32,
+    is_last: bool,
+    phase: RolloutPhase,
+    /// How much longer the step lasts at least.
+    left: Duration,
+    /// The step's deadline, once it has passed.
+    deadline: Option<Duration>,
+}
+
+/// `violation` is why a guard fails, and `inconclusive` why the guards cannot pass yet.
+fn decide(step: StepState, violation: Option<String>, inconclusive: Option<String>) -> NextAction {
+    if let Some(why) = violation {
         return NextAction::Propose(RolloutTransition::GoBack { why });
     }
-    if rollout.phase == RolloutPhase::Paused {
+    if step.phase == RolloutPhase::Paused {
         return NextAction::Wait("it is paused; the guards go on watching".into());
     }
-    if !plan.guards.is_empty()
-        && let Some(why) = inconclusive_reason(rollout, metrics, is_settled)
-    {
-        let is_over = |deadline: &Duration| rollout.running_since().age(now) >= *deadline;
-        let Some(deadline) = rollout.deadline().filter(is_over) else {
-            return NextAction::Wait(why);
-        };
-        let step = rollout.step;
-        let deadline = duration::format(deadline);
+    if let Some(why) = inconclusive {
+        let Some(deadline) = step.deadline else { return NextAction::Wait(why) };
+        let (step, deadline) = (step.number, duration::format(deadline));
         let why = format!("step {step} reached its deadline of {deadline} (`--deadline`): {why}");
         return NextAction::Propose(RolloutTransition::GoBack { why });
     }
-    let left = plan.every.saturating_sub(rollout.since.age(now));
-    if !left.is_zero() {
-        return NextAction::Wait(format!("this step lasts another {}", format_rounded(left)));
+    if !step.left.is_zero() {
+        return NextAction::Wait(format!("this step lasts another {}", format_rounded(step.left)));
     }
-    NextAction::Propose(if rollout.is_last_step() {
+    NextAction::Propose(if step.is_last {
         RolloutTransition::Finish
     } else {
-        RolloutTransition::Step(rollout.step + 1)
+        RolloutTransition::Step(step.number + 1)
     })
+}
+
+impl NextAction {
+    /// What a status says about a rollout that has this next action.
+    fn into_reason(self) -> String {
+        use RolloutTransition::{Finish, GiveUp, GoBack, Steer, Step};
+        match self {
+            Self::Wait(why) | Self::Propose(GoBack { why } | GiveUp { why }) => why,
+            Self::Propose(Step(_) | Finish | Steer(_)) => "the leader is about to go on".into(),
+        }
+    }
 }
 
 /// Rounds up to whole seconds, or to whole minutes above two minutes.
@@ -92,7 +127,7 @@ fn inconclusive_reason(
     if metrics.rates.is_none() {
         return Some("figures are missing: no gateway tells what it carries".into());
     }
-    guard::undecided_reason(&rollout.plan, metrics)
+    guard::undecided_reason(&rollout.plan.guards, rollout.plan.requests, metrics)
 }
 
 /// The status of a service's rollout, as the API returns it.
@@ -106,17 +141,7 @@ pub fn status(
     let why = match (&rollout.why, rollout.phase.is_active()) {
         (Some(why), false) => why.clone(),
         (None, _) | (Some(_), true) => {
-            match next_action(rollout, state.manual_change(service), metrics, now) {
-                NextAction::Wait(why)
-                | NextAction::Propose(
-                    RolloutTransition::GoBack { why } | RolloutTransition::GiveUp { why },
-                ) => why,
-                NextAction::Propose(
-                    RolloutTransition::Step(_)
-                    | RolloutTransition::Finish
-                    | RolloutTransition::Steer(_),
-                ) => "the leader is about to go on".into(),
-            }
+            next_action(rollout, state.manual_change(service), metrics, now).into_reason()
         }
     };
     rollout::Rollout {

@@ -152,6 +152,7 @@ fn statement_of(document: &str) -> Statement {
     Statement {
         key: resource.key(),
         source: StatementSource { uid, generation: 1, created_at, manager },
+        staged: None,
         content: StatementContent::Valid(Box::new(resource.spec)),
     }
 }

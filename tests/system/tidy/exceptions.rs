@@ -6,6 +6,7 @@ pub(super) const LONG_FILES: &[(&str, &str)] = &[];
 /// Functions over 70 lines.
 pub(super) const LONG_FUNCTIONS: &[(&str, &str)] = &[
     ("cli/client/src/codes.rs: hint_for", "a table with one row for each error code"),
+    ("core/control/src/state.rs: dispatch", "a table with one row for each command"),
     ("core/insight/src/plan/caveats.rs: text", "a table with one sentence for each limitation"),
 ];
 

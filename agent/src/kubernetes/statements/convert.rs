@@ -8,9 +8,11 @@ use rialto_types::edge::{
 use rialto_types::id::{self, Namespace, ServiceName};
 use rialto_types::object::{self, Category, Document, Key, Kind, Metadata, Spec};
 use rialto_types::resource::route::{HttpMatch, HttpRule};
+use rialto_types::resource::staged::{StagedPlan, is_stageable};
 use rialto_types::resource::statement::{
     InvalidSpec, Statement, StatementContent, StatementSource,
 };
+use rialto_types::resource::validate::FieldError;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::Value;
@@ -112,10 +114,15 @@ impl LiveObject {
         let parents: Vec<Value> =
             items(&spec["parentRefs"]).iter().filter(|it| is_import(it)).cloned().collect();
         let is_ours = kind.category() != Category::Route || !parents.is_empty();
-        let statement = key.as_ref().ok().filter(|_| is_ours).map(|key| Statement {
-            key: key.clone(),
-            source: metadata.source(),
-            content: content(key, spec, unknown_field),
+        let statement = key.as_ref().ok().filter(|_| is_ours).map(|key| {
+            let plan = match is_stageable(kind) {
+                true => StagedPlan::from_annotations(&metadata.annotations.others),
+                false => Ok(None),
+            };
+            let content = content(key, spec, unknown_field, plan.as_ref().err());
+            let is_valid = matches!(content, StatementContent::Valid(_));
+            let staged = plan.ok().flatten().filter(|_| is_valid).map(Box::new);
+            Statement { key: key.clone(), source: metadata.source(), content, staged }
         });
         let LiveMetadata { uid, generation, resource_version, .. } = metadata;
         let observed =
@@ -191,12 +198,20 @@ fn is_import(reference: &Value) -> bool {
     reference["group"] == IMPORT_GROUP && reference["kind"] == "ServiceImport"
 }
 
-fn content(key: &Key, spec: Value, unknown_field: Option<String>) -> StatementContent {
+fn content(
+    key: &Key,
+    spec: Value,
+    unknown_field: Option<String>,
+    bad_plan: Option<&FieldError>,
+) -> StatementContent {
     let targets = if key.kind == Kind::AccessPolicy { targets(key, &spec) } else { Vec::new() };
     let may_restrict = matches!(key.kind, Kind::AccessPolicy | Kind::FailoverPolicy);
-    let parsed = match unknown_field.filter(|_| may_restrict) {
-        Some(field) => Err((field, "is unknown; move it into `spec`, or remove it".to_owned())),
-        None => parse(key, spec),
+    let parsed = match (unknown_field.filter(|_| may_restrict), bad_plan) {
+        (Some(field), _) => {
+            Err((field, "is unknown; move it into `spec`, or remove it".to_owned()))
+        }
+        (None, Some(FieldError { field, reason })) => Err((field.clone(), reason.clone())),
+        (None, None) => parse(key, spec),
     };
     match parsed {
         Ok(spec) => StatementContent::Valid(Box::new(spec)),

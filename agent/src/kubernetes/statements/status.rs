@@ -122,6 +122,13 @@ fn answered(answer: &StatementStatus, was_ready: bool) -> Vec<ConditionSpec> {
         }
         StatementVerdict::Forbidden { message } => stalled("Forbidden", message.clone()),
         StatementVerdict::Invalid { message } => stalled("Invalid", message.clone()),
+        StatementVerdict::Staging { message } => {
+            let mut specs = reconciling("Staging", message.clone());
+            specs.insert(0, ConditionSpec::new("Accepted", true, "Accepted", String::new()));
+            specs
+        }
+        StatementVerdict::Halted { message } => stalled("Halted", message.clone()),
+        StatementVerdict::Reverted { message } => stalled("Reverted", message.clone()),
     };
     if !answer.unresolved.is_empty() {
         let message = answer.unresolved.join("; ");

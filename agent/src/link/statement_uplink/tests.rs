@@ -14,6 +14,7 @@ fn statement(name: &str, generation: u64) -> Statement {
     Statement {
         key: Key { kind: KIND, namespace, name: name.parse().expect("a name") },
         source: StatementSource { uid: name.into(), generation, created_at, manager: None },
+        staged: None,
         content: StatementContent::Invalid(invalid),
     }
 }

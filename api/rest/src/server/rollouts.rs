@@ -7,15 +7,16 @@ use async_trait::async_trait;
 use axum::Json;
 use axum::extract::{Path, State};
 use rialto_types::api::WriteResponse;
-use rialto_types::id::ServiceName;
+use rialto_types::id::{Namespace, ServiceName};
 use rialto_types::rbac::UserInfo;
-use rialto_types::resource::rollout::{RolloutControl, RolloutRequest, Rollouts};
+use rialto_types::resource::rollout::{RolloutControl, RolloutRequest};
+use rialto_types::resource::staged::{Rollouts, StagedRequest, StagedWrites};
 
 use super::path;
 use super::query::{NoQuery, StrictQuery, WriteContext};
 use super::response::{self, ApiResult, HandlerResult, JsonBody, Principal};
 
-/// Rollouts, which move a service's traffic to a backend step by step.
+/// Rollouts, which move a service's traffic to a backend step by step, and staged changes.
 #[async_trait]
 pub trait RolloutApi: Debug + Send + Sync {
     async fn begin(
@@ -25,6 +26,15 @@ pub trait RolloutApi: Debug + Send + Sync {
         context: WriteContext,
     ) -> ApiResult<WriteResponse>;
 
+    /// Must check the permission to write each object.
+    async fn begin_staged(
+        &self,
+        namespace: Namespace,
+        request: StagedRequest,
+        context: WriteContext,
+    ) -> ApiResult<StagedWrites>;
+
+    /// Acts on the service's rollout and on its staged changes.
     async fn control(
         &self,
         parent: ServiceName,
@@ -57,6 +67,17 @@ pub(super) async fn begin(
     context.reason = context.reason.or_else(|| request.reason.clone());
     let written = api.begin(parent, request, context).await?;
     Ok(response::from_write(&written, &written))
+}
+
+pub(super) async fn begin_staged(
+    api: Backend,
+    Path(namespace): Path<String>,
+    context: WriteContext,
+    body: JsonBody<StagedRequest>,
+) -> HandlerResult<Json<StagedWrites>> {
+    let namespace: Namespace = path::parse_name(&namespace)?;
+    let Json(request) = body?;
+    Ok(Json(api.begin_staged(namespace, request, context).await?))
 }
 
 pub(super) async fn control(

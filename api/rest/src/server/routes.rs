@@ -27,7 +27,8 @@ use rialto_types::edge::EdgeExplainRequest;
 use rialto_types::object::{Kind, RoleKind};
 use rialto_types::rbac::Verb::{Delete, Operate, Read, Write};
 use rialto_types::resource::cluster::{JoinTokenIssued, JoinTokenRequest};
-use rialto_types::resource::rollout::{RolloutRequest, Rollouts};
+use rialto_types::resource::rollout::RolloutRequest;
+use rialto_types::resource::staged::{Rollouts, StagedRequest, StagedWrites};
 use rialto_types::resource::statement::STATED_KINDS;
 use rialto_types::resource::tenancy::{ApiTokenIssued, ApiTokenRequest};
 use rialto_types::traffic::{TrafficHistory, TrafficHistoryQuery, TrafficQuery, TrafficSummary};
@@ -267,10 +268,20 @@ fn rollout_routes(routes: &mut ApiRoutes) {
     let operation = write_op(Method::POST, one, "steerRollout")
         .summary(
             "`NAME:pause` and `NAME:resume` control a rollout; `NAME:stop` ends it with the \
-             original weights, and `NAME:keep` with the current ones.",
+             original weights, and `NAME:keep` with the current ones. They also act on the \
+             service's staged changes.",
         )
         .response::<WriteResponse>(200);
     routes.add(rollouts::control, Namespace.needs(Operate, Kind::Service), operation);
+    let staged = "/api/v1/namespaces/{namespace}/staged-changes";
+    let operation = write_op(Method::POST, staged, "beginStagedChange")
+        .summary(
+            "Writes routes and policies, and puts them in force cluster by cluster under guards. \
+             Each object needs the permission to write it.",
+        )
+        .body(BodySchema::of::<StagedRequest>())
+        .response::<StagedWrites>(200);
+    routes.add(rollouts::begin_staged, Namespace.needs(Read, Kind::Service), operation);
 }
 
 fn fault_routes(routes: &mut ApiRoutes) {

@@ -14,6 +14,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::duration;
+use crate::format::Format;
 use crate::id::{ResourceName, Revision, ServiceName, Timestamp, serde_as_text};
 use crate::limits;
 use crate::resource::validate::{FieldError, invalid};
@@ -40,7 +41,7 @@ pub struct RolloutPlan {
     pub requests: u64,
 }
 
-fn requests_default() -> u64 {
+pub(super) fn requests_default() -> u64 {
     limits::ROLLOUT_REQUESTS_DEFAULT
 }
 
@@ -54,16 +55,34 @@ impl RolloutPlan {
             let reason = "expected growing percents of 1 to 100, such as 1,10,50,100";
             return invalid("steps", reason);
         }
-        if !(limits::ROLLOUT_STEP_MIN..=limits::ROLLOUT_STEP_MAX).contains(&self.every) {
-            let min = duration::format(limits::ROLLOUT_STEP_MIN);
-            let max = duration::format(limits::ROLLOUT_STEP_MAX);
-            return invalid("every", format!("expected {min} to {max}"));
+        if self.guards.iter().any(|guard| matches!(guard, Guard::Failover { .. })) {
+            return invalid("guards", "`failover` is only for staged changes");
         }
-        if self.guards.len() > limits::ROLLOUT_GUARDS_MAX {
-            return invalid("guards", format!("expected at most {}", limits::ROLLOUT_GUARDS_MAX));
-        }
-        if self.requests == 0 { invalid("requests", "expected at least 1") } else { Ok(()) }
+        check_steps(self.every, &self.guards, self.requests)
     }
+
+    /// The oldest format that can represent the guards.
+    pub fn format(&self) -> Format {
+        let is_new = |guard: &Guard| matches!(guard, Guard::Denied { .. } | Guard::Failover { .. });
+        if self.guards.iter().any(is_new) { Format::NINTH } else { Format::FIFTH }
+    }
+}
+
+/// Checks the fields that the plan of a staged change has too.
+pub(super) fn check_steps(
+    every: Duration,
+    guards: &[Guard],
+    requests: u64,
+) -> Result<(), FieldError> {
+    if !(limits::ROLLOUT_STEP_MIN..=limits::ROLLOUT_STEP_MAX).contains(&every) {
+        let min = duration::format(limits::ROLLOUT_STEP_MIN);
+        let max = duration::format(limits::ROLLOUT_STEP_MAX);
+        return invalid("every", format!("expected {min} to {max}"));
+    }
+    if guards.len() > limits::ROLLOUT_GUARDS_MAX {
+        return invalid("guards", format!("expected at most {}", limits::ROLLOUT_GUARDS_MAX));
+    }
+    if requests == 0 { invalid("requests", "expected at least 1") } else { Ok(()) }
 }
 
 /// A condition on the requests that the new backend receives.
@@ -71,6 +90,10 @@ impl RolloutPlan {
 pub enum Guard {
     /// The error rate stays below this many parts per million.
     Errors { below_ppm: u32 },
+    /// The same for the calls that an AccessPolicy or a rate limit denies.
+    Denied { below_ppm: u32 },
+    /// The same for the calls from a stage's clusters that other clusters serve.
+    Failover { below_ppm: u32 },
     /// A quantile of the latency stays below a time.
     Latency { quantile: Quantile, below: Duration },
 }
@@ -105,7 +128,10 @@ impl Quantile {
 
 /// The JSON schema of a guard.
 #[derive(Debug, JsonSchema)]
-#[schemars(inline, extend("pattern" = "^(errors<[0-9.]+%|p(50|95|99)<[0-9]+(ms|s|m|h))$"))]
+#[schemars(inline)]
+#[schemars(extend(
+    "pattern" = "^((errors|denied|failover)<[0-9.]+%|p(50|95|99)<[0-9]+(ms|s|m|h))$"
+))]
 pub struct GuardText(pub String);
 
 /// The text is not a guard.
@@ -121,9 +147,13 @@ impl FromStr for Guard {
         let (metric, limit) = text.split_once('<').ok_or_else(invalid)?;
         let metric = metric.trim();
         let limit = limit.trim();
-        if metric == "errors" {
-            let below_ppm = limit.strip_suffix('%').and_then(parse_ppm).ok_or_else(invalid)?;
-            return Ok(Self::Errors { below_ppm });
+        if let Some(below_ppm) = limit.strip_suffix('%').and_then(parse_ppm) {
+            return match metric {
+                "errors" => Ok(Self::Errors { below_ppm }),
+                "denied" => Ok(Self::Denied { below_ppm }),
+                "failover" => Ok(Self::Failover { below_ppm }),
+                _ => Err(invalid()),
+            };
         }
         let quantile = Quantile::ALL.into_iter().find(|it| it.as_str() == metric);
         let quantile = quantile.ok_or_else(invalid)?;
@@ -146,16 +176,16 @@ fn parse_ppm(percent: &str) -> Option<u32> {
 
 impl fmt::Display for Guard {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Errors { below_ppm } => {
-                let percent = format!("{}.{:04}", below_ppm / 10_000, below_ppm % 10_000);
-                let percent = percent.trim_end_matches('0').trim_end_matches('.');
-                write!(f, "errors<{percent}%")
-            }
+        let (metric, below_ppm) = match self {
+            Self::Errors { below_ppm } => ("errors", below_ppm),
+            Self::Denied { below_ppm } => ("denied", below_ppm),
+            Self::Failover { below_ppm } => ("failover", below_ppm),
             Self::Latency { quantile, below } => {
-                write!(f, "{}<{}", quantile.as_str(), duration::format(*below))
+                return write!(f, "{}<{}", quantile.as_str(), duration::format(*below));
             }
-        }
+        };
+        let percent = format!("{}.{:04}", below_ppm / 10_000, below_ppm % 10_000);
+        write!(f, "{metric}<{}%", percent.trim_end_matches('0').trim_end_matches('.'))
     }
 }
 
@@ -280,13 +310,6 @@ pub struct Rollout {
     /// reports.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rates: Option<Rates>,
-}
-
-/// All known rollouts, ordered by service.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct Rollouts {
-    pub items: Vec<Rollout>,
 }
 
 #[cfg(test)]

@@ -15,6 +15,7 @@ use crate::id::{ClusterName, ServiceName, Timestamp};
 use crate::map::Map;
 use crate::object::{Key, Kind, Spec};
 use crate::resource::spec::ResourceSpec;
+use crate::resource::staged::StagedPlan;
 
 /// The kinds that a cluster can state. Workspaces, roles and clusters decide whom policies admit,
 /// so they never come from a cluster.
@@ -44,11 +45,17 @@ pub struct Statement {
     pub key: Key,
     pub source: StatementSource,
     pub content: StatementContent,
+    /// From the object's annotations: how a change of its spec goes from cluster to cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub staged: Option<Box<StagedPlan>>,
 }
 
 impl Statement {
     /// The oldest format that can represent the content.
     pub fn format(&self) -> Format {
+        if self.staged.is_some() {
+            return Format::NINTH;
+        }
         match &self.content {
             StatementContent::Valid(spec) => spec.format().max(Format::EIGHTH),
             StatementContent::Invalid(_) => Format::EIGHTH,
@@ -181,4 +188,11 @@ pub enum StatementVerdict {
     Forbidden { message: String },
     /// The spec is unusable. The message says what is in force instead.
     Invalid { message: String },
+    /// The spec goes from cluster to cluster. Only a statement with a plan gets this verdict and
+    /// the next two.
+    Staging { message: String },
+    /// A guard failed, and the spec stays in force in the clusters that it has reached.
+    Halted { message: String },
+    /// A guard failed, and the previous spec is in force until the spec or its plan changes.
+    Reverted { message: String },
 }

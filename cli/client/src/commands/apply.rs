@@ -16,12 +16,15 @@ use crate::failure::{CliError, Exit};
 use crate::limits;
 use crate::print::{self, OutputFormat, Printer, Style};
 
+mod staged;
+
 /// Create or update resources from files
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
   rialto apply -f reviews.yaml --dry-run
   rialto apply -f reviews.yaml --wait --reason 'a tenth tries v3'
+  rialto apply -f reviews.yaml --stages east,rest --guard 'errors<1%' --wait
   rialto apply -f policies/ -f routes/")]
 pub struct Arguments {
     /// The same as `--file`
@@ -37,6 +40,8 @@ pub struct Arguments {
     /// them back
     #[arg(long)]
     take_over: bool,
+    #[command(flatten)]
+    staged: staged::StagedOptions,
     #[command(flatten)]
     pub options: ChangeOptions,
     #[command(flatten)]
@@ -67,6 +72,11 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     let paths = [arguments.files, arguments.named].concat();
     let found = documents::read(&paths, arguments.namespace.as_ref())?;
     let (client, printer) = arguments.api.client_and_printer()?;
+    if arguments.staged.is_requested() {
+        return staged::run((&client, &printer), &found, &arguments.staged, &arguments.options)
+            .await;
+    }
+    staged::warn_about_annotations(&found);
     let mut results = WriteBatch::default();
     let mut failed_protection = None;
     for found in &found {

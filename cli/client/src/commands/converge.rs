@@ -23,10 +23,9 @@ pub(crate) struct WaitOptions {
         value_name = "DURATION",
         num_args = 0..=1,
         require_equals = true,
-        default_missing_value = "60s",
         value_parser = duration::parse
     )]
-    wait: Option<Duration>,
+    wait: Option<Option<Duration>>,
 }
 
 /// The result of waiting for a revision.
@@ -39,6 +38,11 @@ pub(crate) struct WaitResult {
 }
 
 impl WaitOptions {
+    /// `None` without `--wait`, and otherwise its time, if it has one.
+    pub(crate) fn requested(&self) -> Option<Option<Duration>> {
+        self.wait
+    }
+
     /// Waits if that was asked for. No revision means that nothing changed.
     pub(crate) async fn wait_if_requested(
         &self,
@@ -47,6 +51,7 @@ impl WaitOptions {
         printer: &Printer,
     ) -> Result<Option<WaitResult>, CliError> {
         let Some((time_max, revision)) = self.wait.zip(revision) else { return Ok(None) };
+        let time_max = time_max.unwrap_or(limits::WAIT_TIME_DEFAULT);
         let began = Instant::now();
         let convergence = loop {
             let convergence = client.convergence(Some(revision)).await?;

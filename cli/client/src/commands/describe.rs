@@ -13,6 +13,7 @@ use rialto_types::object::{BuiltInRole, Category, Document, Key, Kind, Metadata}
 use rialto_types::resource::cluster::{ClusterStatus, ContactState, SubscriberStatus};
 use rialto_types::resource::rollout::Rollout;
 use rialto_types::resource::service::ServiceStatus;
+use rialto_types::resource::staged::StagedChange;
 use rialto_types::resource::stateful::StatefulStatus;
 use rialto_types::traffic::{LinkRates, TrafficQuery};
 use rialto_wire::identity::now;
@@ -84,6 +85,8 @@ struct ObjectDetails {
     /// The service's last rollout.
     #[serde(skip_serializing_if = "Option::is_none")]
     rollout: Option<Rollout>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    staged: Vec<StagedChange>,
     #[serde(flatten)]
     grants: grants::GrantDetails,
     /// The object's last changes, newest first.
@@ -129,6 +132,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
         capacity,
         api: api::fetch(&client, &key).await?,
         rollout,
+        staged: rollout::fetch_staged(&client, &key).await,
         grants,
         changes,
     };
@@ -185,6 +189,7 @@ fn render(key: &Key, described: &ObjectDetails, style: Style) -> Result<String, 
         capacity,
         api,
         rollout,
+        staged,
         grants,
         changes,
     } = described;
@@ -223,6 +228,7 @@ fn render(key: &Key, described: &ObjectDetails, style: Style) -> Result<String, 
         )),
         Category::Plain => text.push_str(&grants.render(style)),
     }
+    text.extend(staged.iter().map(|change| rollout::render_staged(change, style)));
     text.push_str(&render_history(changes, style));
     Ok(text)
 }

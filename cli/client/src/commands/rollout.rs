@@ -6,16 +6,17 @@ use rialto_rest::client::RestClient;
 use rialto_types::duration;
 use rialto_types::id::ServiceName;
 use rialto_types::limits;
-use rialto_types::object::Key;
-use rialto_types::resource::rollout::{
-    Guard, Rollout, RolloutControl, RolloutPhase, RolloutPlan, Rollouts,
-};
+use rialto_types::object::{Key, Kind};
+use rialto_types::resource::rollout::{Guard, Rollout, RolloutControl, RolloutPhase, RolloutPlan};
+use rialto_types::resource::staged::{Rollouts, StagedChange, is_stageable};
 use rialto_wire::identity::now;
 
 use super::apply::ChangeOptions;
 use super::{ApiOptions, converge};
 use crate::failure::{CliError, Exit};
 use crate::print::{self, Style, TextTable};
+
+pub(super) mod wait;
 
 /// The options that make `shift` a rollout.
 #[derive(Debug, Clone, clap::Args)]
@@ -50,15 +51,17 @@ impl RolloutOptions {
     }
 }
 
-/// List, pause, resume or stop rollouts
+/// List, pause, resume, stop or wait for rollouts and staged changes
 ///
-/// `rialto shift SERVICE BACKEND --steps` starts a rollout.
+/// `rialto shift SERVICE BACKEND --steps` starts a rollout, and `rialto apply --stages` a staged
+/// change.
 #[derive(Debug, clap::Args)]
 #[command(
     args_conflicts_with_subcommands = true,
     after_help = "\
 Examples:
   rialto rollout
+  rialto rollout wait books/reviews --timeout 30m
   rialto rollout pause books/reviews
   rialto rollout stop books/reviews --reason 'wrong release'"
 )]
@@ -75,8 +78,25 @@ enum RolloutSubcommand {
     Pause(RolloutSelector),
     /// Continue a paused rollout
     Resume(RolloutSelector),
-    /// End the rollout and restore the original weights
+    /// End the rollout and restore the original weights, or the previous version
     Stop(StopArguments),
+    /// Wait for the result
+    ///
+    /// The exit code is 0 if it is done, 1 if it was reverted, halted or stopped, 5 if a later
+    /// change replaced it, and 6 at the timeout.
+    Wait(WaitArguments),
+}
+
+#[derive(Debug, clap::Args)]
+struct WaitArguments {
+    /// The service that clients call
+    #[arg(value_name = "NAMESPACE/SERVICE")]
+    service: ServiceName,
+    /// Stop waiting after this time; the rollout continues
+    #[arg(long, value_name = "TIME", value_parser = duration::parse)]
+    timeout: Option<Duration>,
+    #[command(flatten)]
+    api: ApiOptions,
 }
 
 #[derive(Debug, clap::Args)]
@@ -92,7 +112,7 @@ struct RolloutSelector {
 
 #[derive(Debug, clap::Args)]
 struct StopArguments {
-    /// Leave the weights as they are
+    /// Leave the weights as they are, or put a staged change in force everywhere
     #[arg(long)]
     keep: bool,
     #[command(flatten)]
@@ -102,6 +122,7 @@ struct StopArguments {
 pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     let (steered, steer) = match arguments.steer {
         None => return list(&arguments.api).await,
+        Some(RolloutSubcommand::Wait(arguments)) => return wait_for_result(arguments).await,
         Some(RolloutSubcommand::Pause(steered)) => (steered, RolloutControl::Pause),
         Some(RolloutSubcommand::Resume(steered)) => (steered, RolloutControl::Resume),
         Some(RolloutSubcommand::Stop(StopArguments { keep: false, steered })) => {
@@ -128,19 +149,35 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     converge::finish_change(&client, &printer, &change.wait, (&written, revision), text).await
 }
 
+async fn wait_for_result(arguments: WaitArguments) -> Result<Exit, CliError> {
+    let WaitArguments { service, timeout, api } = arguments;
+    let (client, printer) = api.client_and_printer()?;
+    let awaited = wait::of_service(wait::fetch(&client).await?, &service);
+    if awaited.is_empty() {
+        let text = format!("{service} has no rollout or staged change");
+        return Err(CliError::new(Exit::NotFound, text).with_hint("`rialto rollout` lists them"));
+    }
+    let (exit, ended) = wait::until_ended(&client, &printer, awaited, timeout).await?;
+    if printer.is_structured() {
+        printer.print(&serde_json::json!({ "items": ended }), |_| String::new())?;
+    }
+    Ok(exit)
+}
+
 async fn list(api: &ApiOptions) -> Result<Exit, CliError> {
     let (client, printer) = api.client_and_printer()?;
     let rollouts = client.rollouts().await?;
-    if rollouts.items.is_empty() {
+    if rollouts.items.is_empty() && rollouts.staged.is_empty() {
         print::note("no rollouts; `rialto shift --help` shows how to start one");
     }
-    printer
-        .print_list(&rollouts, rollouts.items.iter().map(|it| &it.service), |_| table(&rollouts))?;
+    let staged = rollouts.staged.iter().filter_map(|it| it.services.first());
+    let names = rollouts.items.iter().map(|it| &it.service).chain(staged);
+    printer.print_list(&rollouts, names, |_| table(&rollouts))?;
     Ok(Exit::Done)
 }
 
 fn table(rollouts: &Rollouts) -> String {
-    if rollouts.items.is_empty() {
+    if rollouts.items.is_empty() && rollouts.staged.is_empty() {
         return String::new();
     }
     let mut table =
@@ -158,7 +195,31 @@ fn table(rollouts: &Rollouts) -> String {
             rollout.why.clone(),
         ]);
     }
+    for change in &rollouts.staged {
+        let services: Vec<String> = change.services.iter().map(ToString::to_string).collect();
+        table.add_row(vec![
+            services.join(","),
+            object_names(change),
+            format!("{}/{}", change.step, change.plan.stages.len()),
+            change.plan.stage_name(change.step),
+            state_name(change).to_string(),
+            print::format_age(change.since.age(now())),
+            change.requests.map(|count| count.to_string()).unwrap_or_default(),
+            change.why.clone(),
+        ]);
+    }
     table.render()
+}
+
+/// Such as `HTTPRoute/reviews+2`.
+fn object_names(change: &StagedChange) -> String {
+    let Some((first, others)) = change.objects.split_first() else { return String::new() };
+    let more = if others.is_empty() { String::new() } else { format!("+{}", others.len()) };
+    format!("{}/{}{more}", first.kind, first.name)
+}
+
+fn state_name(change: &StagedChange) -> &'static str {
+    if change.halted { "Halted" } else { phase_name(change.phase) }
 }
 
 fn phase_name(phase: RolloutPhase) -> &'static str {
@@ -179,6 +240,29 @@ pub(super) async fn fetch(client: &RestClient, key: &Key) -> Option<Rollout> {
         let ServiceName { namespace, name } = &rollout.service;
         Some(namespace) == key.namespace.as_ref() && *name == key.name
     })
+}
+
+/// The staged changes of a service, or of a route or policy; none if they cannot be read.
+pub(super) async fn fetch_staged(client: &RestClient, key: &Key) -> Vec<StagedChange> {
+    if key.kind != Kind::Service && !is_stageable(key.kind) {
+        return Vec::new();
+    }
+    let is_service = |it: &ServiceName| {
+        key.kind == Kind::Service
+            && key.namespace.as_ref() == Some(&it.namespace)
+            && key.name == it.name
+    };
+    let mut staged = client.rollouts().await.map(|it| it.staged).unwrap_or_default();
+    staged.retain(|it| it.objects.contains(key) || it.services.iter().any(is_service));
+    staged
+}
+
+pub(super) fn render_staged(change: &StagedChange, style: Style) -> String {
+    let StagedChange { plan, step, why, .. } = change;
+    let stage = format!("stage {step} of {} ({})", plan.stages.len(), plan.stage_name(*step));
+    let since = print::format_age(change.since.age(now()));
+    let (heading, state) = (style.heading("staged change"), state_name(change));
+    format!("\n{heading}\n  {}, {stage}: {state} for {since}\n    {why}\n", object_names(change))
 }
 
 pub(super) fn render(rollout: &Rollout, style: Style) -> String {

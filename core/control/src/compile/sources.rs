@@ -33,6 +33,7 @@ use crate::state::{ClusterView, State, StateDiff};
 
 mod partial;
 mod selection;
+mod staged;
 mod stateful;
 
 /// The compiled data that all clusters' snapshots are built from, at one revision.
@@ -54,6 +55,9 @@ pub struct Compilation {
     parents: Map<ServiceName, BTreeSet<ServiceName>>,
     /// For each authorizer, how often access entries name it.
     authorizers: Map<ServiceName, usize>,
+    /// For each cluster that a staged change has not reached, the compilation of the versions in
+    /// force there. It is made at its first use, and shared by clusters that lack the same changes.
+    unreached: BTreeMap<ClusterName, Arc<OnceLock<Compilation>>>,
 }
 
 /// An entry that is the same in all clusters, with its name.
@@ -119,7 +123,8 @@ impl Compilation {
             guardrails,
             ..
         } = state.diff(&before.state);
-        let mut compiled = Self { state: state.clone(), ..before.clone() };
+        let mut compiled =
+            Self { state: state.clone(), unreached: staged::unreached(state), ..before.clone() };
         for cluster in clusters {
             let entry =
                 state.cluster(&cluster).map(|it| SnapshotEntry::Cluster(cluster_entry(&it)));
@@ -280,6 +285,9 @@ impl Compilation {
 
     /// The entries of a cluster's snapshot that one service needs, including the cluster entries.
     pub fn entries_for(&self, cluster: &ClusterName, service: &ServiceName) -> Vec<SnapshotEntry> {
+        if self.unreached.contains_key(cluster) {
+            return self.in_force_in(cluster).entries_for(cluster, service);
+        }
         let Some(own) = self.state.cluster(cluster) else { return Vec::new() };
         let mut entries: Vec<SnapshotEntry> =
             self.clusters.values().map(|named| (*named.entry).clone()).collect();
@@ -297,6 +305,9 @@ impl Compilation {
 
     /// The sources of all entries of a cluster's snapshot, each with its name, ordered by kind.
     pub fn sources(&self, cluster: &ClusterName) -> Vec<(Arc<str>, EntrySource)> {
+        if self.unreached.contains_key(cluster) {
+            return self.in_force_in(cluster).sources(cluster);
+        }
         let Some(own) = self.state.cluster(cluster) else { return Vec::new() };
         let entry =
             |named: &NamedEntry| (named.name.clone(), EntrySource::Entry(named.entry.clone()));
@@ -327,6 +338,9 @@ impl Compilation {
         before: &Self,
         cluster: &ClusterName,
     ) -> Option<Vec<(Arc<str>, Option<EntrySource>)>> {
+        if self.unreached.contains_key(cluster) || before.unreached.contains_key(cluster) {
+            return self.in_force_in(cluster).changes_since(before.in_force_in(cluster), cluster);
+        }
         let own = self.state.cluster(cluster)?;
         let was = before.state.cluster(cluster)?;
         if own.namespaces != was.namespaces

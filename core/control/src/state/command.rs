@@ -12,8 +12,9 @@ use rialto_types::object::{Key, Resource};
 use rialto_types::report::ReportChange;
 use rialto_types::resource::cluster::JoinTokenSpec;
 use rialto_types::resource::host::HostSpec;
-use rialto_types::resource::rollout::RolloutPlan;
+use rialto_types::resource::rollout::{RolloutControl, RolloutPlan};
 use rialto_types::resource::route::BackendRef;
+use rialto_types::resource::staged::StagedPlan;
 use rialto_types::resource::statement::{Statement, StatementChange};
 use rialto_types::resource::tenancy::ApiTokenSpec;
 use rialto_types::snapshot::AssignedAddresses;
@@ -116,6 +117,17 @@ pub enum Action {
     /// Advances, pauses or ends the rollout that began at revision `began`.
     SteerRollout {
         parent: ServiceName,
+        began: Revision,
+        order: RolloutTransition,
+    },
+    /// Writes routes and policies, which only the clusters of the first stage get at once.
+    BeginStaged {
+        puts: Vec<Put>,
+        plan: Box<StagedPlan>,
+    },
+    /// Advances, pauses or ends the staged change that began at revision `began`.
+    SteerStaged {
+        id: u64,
         began: Revision,
         order: RolloutTransition,
     },
@@ -264,9 +276,13 @@ impl Action {
     pub fn format(&self) -> Format {
         match self {
             Action::ApplyReport(report) => report.format(),
-            Action::PutHost { .. } | Action::ForgetHosts { .. } | Action::UndoObjects { .. } => {
-                Format::NINTH
-            }
+            Action::PutHost { .. }
+            | Action::ForgetHosts { .. }
+            | Action::UndoObjects { .. }
+            | Action::BeginStaged { .. }
+            | Action::SteerStaged { .. } => Format::NINTH,
+            Action::BeginServiceRollout { plan, .. } => plan.format().max(Format::EIGHTH),
+            Action::BeginRollout { plan, .. } => plan.format(),
             Action::CreateToken { spec, .. } if spec.role.grows_fleet() || spec.hosts.is_some() => {
                 Format::NINTH
             }
@@ -278,7 +294,6 @@ impl Action {
                 change.stated.iter().map(Statement::format).fold(Format::EIGHTH, Format::max)
             }
             Action::ShiftService { .. }
-            | Action::BeginServiceRollout { .. }
             | Action::RevertObjects { .. }
             | Action::AdmitAgent { .. }
             | Action::AdoptAddresses { .. }
@@ -291,7 +306,7 @@ impl Action {
             | Action::ExpireImports { .. }
             | Action::Release { .. }
             | Action::Audit { .. } => Format::EIGHTH,
-            Action::BeginRollout { .. } | Action::SteerRollout { .. } => Format::FIFTH,
+            Action::SteerRollout { .. } => Format::FIFTH,
             Action::ReplaceToken { .. } | Action::ShiftClusters { .. } => Format::FOURTH,
             Action::RemoveMember { .. } | Action::Refound(_) => Format::THIRD,
             // Older nodes would store the annotation, and delete the object all the same.
@@ -324,6 +339,7 @@ impl Action {
                 | Action::Undo(_)
                 | Action::UndoObjects { .. }
                 | Action::SteerRollout { order: GoBack { .. } | GiveUp { .. } | Steer(_), .. }
+                | Action::SteerStaged { order: GoBack { .. } | Steer(RolloutControl::Stop), .. }
         )
     }
 
@@ -371,6 +387,8 @@ impl Action {
                 format!("begin the rollout of {parent} to {}", to.shift_name())
             }
             Action::SteerRollout { parent, .. } => format!("steer the rollout of {parent}"),
+            Action::BeginStaged { .. } => "begin a staged change".into(),
+            Action::SteerStaged { began, .. } => format!("steer the staged change of {began}"),
             Action::SetDrained { cluster, drained: true } => format!("drain cluster {cluster}"),
             Action::SetDrained { cluster, drained: false } => format!("undrain cluster {cluster}"),
             Action::EndSession { .. } => "sign out of the page".into(),

@@ -92,6 +92,8 @@ pub enum ApplyError {
     ReasonTooLong { count: usize },
     #[error("service {parent} cannot be shifted: {reason}")]
     Shift { parent: String, reason: String, hint: String },
+    #[error("staged change: {reason}")]
+    Staged { reason: String, hint: String },
 }
 
 fn or_none(revision: &Option<Revision>) -> String {
@@ -122,6 +124,7 @@ impl ApplyError {
             | ApplyError::NotStated { .. }
             | ApplyError::MemberTaken { .. }
             | ApplyError::ReasonTooLong { .. }
+            | ApplyError::Staged { .. }
             | ApplyError::Shift { .. } => Code::Invalid,
             ApplyError::Quota { .. }
             | ApplyError::OverBudget { .. }
@@ -176,6 +179,7 @@ impl ApplyError {
             ApplyError::Shift { parent, .. } => Some(format!("Service {parent}")),
             ApplyError::AlreadyBootstrapped
             | ApplyError::Rotation { .. }
+            | ApplyError::Staged { .. }
             | ApplyError::Quota { .. }
             | ApplyError::RevisionCompacted { .. }
             | ApplyError::RevisionUnknown { .. }
@@ -262,7 +266,7 @@ impl ApplyError {
                 "scale with more gateways and agents, not more control plane nodes"
             }
             ApplyError::ReasonTooLong { .. } => "shorten the reason, and link to the details",
-            ApplyError::Shift { hint, .. } => hint,
+            ApplyError::Shift { hint, .. } | ApplyError::Staged { hint, .. } => hint,
         };
         Some(hint.into())
     }

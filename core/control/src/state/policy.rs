@@ -13,7 +13,9 @@ use crate::limits;
 impl State {
     /// Whether any policy or Guardrail has a rate limit or capacity, which need quota messages.
     pub fn has_rate_limits(&self) -> bool {
-        self.resources(Kind::TrafficPolicy).chain(self.resources(Kind::Guardrail)).any(|resource| {
+        let staged = self.active_staged_changes().flat_map(|(_, record)| &record.objects);
+        let current = self.resources(Kind::TrafficPolicy).chain(self.resources(Kind::Guardrail));
+        current.chain(staged.filter_map(|object| object.previous.as_ref())).any(|resource| {
             matches!(&resource.spec, Spec::TrafficPolicy(spec)
                 if !spec.limits.is_empty() || !spec.capacity.is_empty())
                 || matches!(&resource.spec, Spec::Guardrail(spec) if !spec.limits.is_empty())

@@ -34,6 +34,8 @@ impl State {
         let mut state = self.clone();
         state.objects = self.objects.filtered(filter.object);
         state.statements = self.statements.filtered(filter.statement);
+        state.staged =
+            self.staged.filtered(|_, it| it.objects.iter().all(|it| (filter.statement)(&it.key)));
         for key in filter.masked {
             let Some(mut workspace) = self.objects.get(key).cloned() else { continue };
             let Spec::Workspace(spec) = &mut workspace.spec else { continue };

@@ -12,6 +12,7 @@ mod grants;
 mod names;
 mod ownership;
 mod resolve;
+mod staged;
 mod status;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -85,6 +86,9 @@ struct Claim {
     /// Whether only its workspace's budget makes it invalid.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_over_budget: bool,
+    /// Whether only the revert of its staged change makes it invalid.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_reverted: bool,
     was_valid: bool,
     is_granted: bool,
     /// When the cluster began to state this spec. A cluster's own timestamps are not trusted.
@@ -291,7 +295,7 @@ pub(super) fn resource_of(key: &Key, spec: &Spec) -> Resource {
 }
 
 /// Whether losing the spec could open a service, or let its calls cross a boundary.
-fn is_restrictive(spec: &Spec) -> bool {
+pub(super) fn is_restrictive(spec: &Spec) -> bool {
     spec.kind() == Kind::AccessPolicy
         || matches!(spec, Spec::FailoverPolicy(it) if it.same_region || !it.only.is_empty())
 }

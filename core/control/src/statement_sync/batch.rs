@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rialto_types::id::{ServiceName, Timestamp};
 use rialto_types::object::{Key, Kind};
+use rialto_types::resource::staged::StagedPlan;
 use rialto_types::resource::statement::{
     InvalidSpec, Statement, StatementChange, StatementContent, StatementSource,
 };
@@ -91,7 +92,7 @@ pub fn into_invalid(statement: Statement, reason: String) -> Statement {
     // `to_value` would compile a second serializer for every kind.
     let json = serde_json::to_vec(&statement).and_then(|text| serde_json::from_slice(&text));
     let json: Value = json.expect("text keys only");
-    Statement { content: invalid_content(&statement.key, &json, reason), ..statement }
+    Statement { content: invalid_content(&statement.key, &json, reason), staged: None, ..statement }
 }
 
 /// Decodes a batch, and counts the items that it had to skip. An unreadable spec, such as one from
@@ -125,11 +126,13 @@ fn read<T: DeserializeOwned>(json: &Value) -> Option<T> {
 fn read_statement(json: &Value) -> Option<Statement> {
     let key: Key = read(&json["key"])?;
     let source: StatementSource = read(&json["source"])?;
-    let content = StatementContent::deserialize(&json["content"]).unwrap_or_else(|error| {
+    let staged = Option::<Box<StagedPlan>>::deserialize(&json["staged"]);
+    let both = staged.and_then(|it| Ok((StatementContent::deserialize(&json["content"])?, it)));
+    let (content, staged) = both.unwrap_or_else(|error| {
         let reason = format!("the control plane cannot read it; is its release older? {error}");
-        invalid_content(&key, json, reason)
+        (invalid_content(&key, json, reason), None)
     });
-    Some(within_size_limit(Statement { key, source, content }))
+    Some(within_size_limit(Statement { key, source, content, staged }))
 }
 
 /// Keeps the targets of an AccessPolicy, so that an unusable policy does not leave them open.

@@ -21,6 +21,7 @@ fn with_reason(name: &str, generation: u64, reason: String) -> Statement {
     Statement {
         key: key(name),
         source: StatementSource { uid: name.into(), generation, created_at, manager: None },
+        staged: None,
         content: StatementContent::Invalid(InvalidSpec { field: "spec".into(), reason, targets }),
     }
 }

@@ -51,7 +51,13 @@ fn check_verdict(
     verdict: StatementVerdict,
 ) -> Option<CheckOutcome> {
     let (level, code, what, fix) = match verdict {
-        StatementVerdict::Accepted => return None,
+        StatementVerdict::Accepted
+        | StatementVerdict::Staging { .. }
+        | StatementVerdict::Halted { .. } => return None,
+        StatementVerdict::Reverted { message } => {
+            let fix = "correct the object, or change one of its stage annotations to try again";
+            (Level::Warning, Code::Invalid, format!("is not in force: {message}"), fix.into())
+        }
         StatementVerdict::Forbidden { message } => {
             let fix = format!("bind such a role to `agent:{cluster}`, or delete the object there");
             (Level::Warning, Code::Forbidden, format!("is forbidden: {message}"), fix)

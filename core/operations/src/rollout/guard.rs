@@ -5,23 +5,56 @@
 
 use std::time::Duration;
 
-use rialto_types::resource::rollout::{Guard, Quantile, RolloutPlan};
-use rialto_types::traffic::TrafficCounts;
+use rialto_types::error::Code;
+use rialto_types::resource::rollout::{Guard, Quantile};
+use rialto_types::traffic::{Rates, TrafficCounts};
 
-use super::CanaryMetrics;
 use crate::limits;
 
+/// The codes with which an AccessPolicy refuses a call.
+pub(super) const ACCESS_DENIALS: [Code; 3] =
+    [Code::AccessDenied, Code::JwtRequired, Code::PolicyUnreadable];
+
+/// A rollout's traffic metrics at one moment.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct CanaryMetrics {
+    /// The canary's rates since the step began. `None` if only gateways that do not report metrics
+    /// carried its requests.
+    pub rates: Option<Rates>,
+    /// Describes a gateway that is not reporting metrics, if there is one.
+    pub reporting_gap: Option<String>,
+    /// The canary's requests since the step began, including pending ones.
+    pub(super) canary: TrafficCounts,
+    /// The last five minutes of `canary`: a long step must not dilute a new failure.
+    pub(super) recent: TrafficCounts,
+    /// The requests of the service's other backends, from five minutes before the rollout on.
+    pub baseline: TrafficCounts,
+    /// The calls from a stage that other clusters served, with the change and before it.
+    pub(super) failover: Proportion,
+    pub(super) baseline_failover: Proportion,
+}
+
 /// The reason to roll back, if a guard is violated.
-pub(super) fn violation(plan: &RolloutPlan, metrics: &CanaryMetrics) -> Option<String> {
-    metrics.rates.as_ref()?;
-    let recent = Some(&metrics.recent).filter(|recent| recent.requests >= plan.requests);
+pub(super) fn violation(
+    guards: &[Guard],
+    min_requests: u64,
+    metrics: &CanaryMetrics,
+) -> Option<String> {
+    let recent = Some(&metrics.recent).filter(|recent| recent.requests >= min_requests);
     let samples = || std::iter::once(&metrics.canary).chain(recent);
-    plan.guards.iter().find_map(|guard| {
+    guards.iter().find_map(|guard| {
         samples().find_map(|canary| {
-            let sample =
-                CanarySample { canary, baseline: &metrics.baseline, min_requests: plan.requests };
+            let sample = CanarySample { canary, baseline: &metrics.baseline, min_requests };
             let what = match *guard {
                 Guard::Errors { below_ppm } => sample.too_many_failures(below_ppm),
+                Guard::Denied { below_ppm } => sample.too_many_denials(below_ppm),
+                Guard::Failover { below_ppm } => {
+                    let left = metrics.failover.excess_over(metrics.baseline_failover);
+                    let total = metrics.failover.total;
+                    // `failover<100%` turns the guard off.
+                    (below_ppm < 1_000_000 && sample.reaches_threshold(left, total, below_ppm))
+                        .then(|| format!("{left} of {total} requests moved to other clusters"))
+                }
                 Guard::Latency { quantile, below } => sample.too_slow(quantile, below),
             }?;
             Some(format!("{what}, against `{guard}`"))
@@ -29,10 +62,32 @@ pub(super) fn violation(plan: &RolloutPlan, metrics: &CanaryMetrics) -> Option<S
     })
 }
 
+pub(super) fn access_denials(counts: &TrafficCounts) -> u64 {
+    let counts = ACCESS_DENIALS.iter().filter_map(|code| counts.refused_by.get(code));
+    counts.fold(0, |sum: u64, count| sum.saturating_add(*count))
+}
+
+/// How many more of something the canary has than the baseline; all, if the baseline has none.
+pub(super) fn added(
+    canary: &TrafficCounts,
+    baseline: &TrafficCounts,
+    count: impl Fn(&TrafficCounts) -> u64,
+) -> u64 {
+    if count(baseline) == 0 {
+        return count(canary);
+    }
+    let share =
+        |counts: &TrafficCounts| Proportion { count: count(counts), total: counts.requests };
+    share(canary).excess_over(share(baseline))
+}
+
 /// The reason why the guards cannot pass the canary yet, if there is one.
-pub(super) fn undecided_reason(plan: &RolloutPlan, metrics: &CanaryMetrics) -> Option<String> {
+pub(super) fn undecided_reason(
+    guards: &[Guard],
+    min_requests: u64,
+    metrics: &CanaryMetrics,
+) -> Option<String> {
     let CanaryMetrics { canary, baseline, .. } = metrics;
-    let min_requests = plan.requests;
     let sample = CanarySample { canary, baseline, min_requests };
     let count = canary.requests;
     let waiting = sample.excess_pending(limits::TRAFFIC_INTERVAL);
@@ -41,13 +96,14 @@ pub(super) fn undecided_reason(plan: &RolloutPlan, metrics: &CanaryMetrics) -> O
             if waiting > 0 { format!("; {waiting} have no response yet") } else { "".into() };
         return Some(format!("too few requests to judge: {count} of {min_requests}{waiting}"));
     }
-    plan.guards.iter().find_map(|guard| match *guard {
+    guards.iter().find_map(|guard| match *guard {
         Guard::Errors { below_ppm } => {
             let failed =
                 canary.errors + sample.excess_refusals() + sample.excess_client_errors() + waiting;
             let could_break = sample.reaches_threshold(failed, count + waiting, below_ppm);
             could_break.then(|| format!("{waiting} requests have no response yet"))
         }
+        Guard::Denied { .. } | Guard::Failover { .. } => None,
         Guard::Latency { .. } => canary
             .latency
             .is_empty()
@@ -83,6 +139,16 @@ impl CanarySample<'_> {
         Some(format!("{failed} of {requests} requests failed{causes}"))
     }
 
+    fn too_many_denials(&self, below_ppm: u32) -> Option<String> {
+        let denied = added(self.canary, self.baseline, |counts| {
+            let limited = counts.refused_by.get(&Code::LimitReached).copied().unwrap_or_default();
+            access_denials(counts).saturating_add(limited)
+        });
+        let requests = self.canary.requests;
+        self.reaches_threshold(denied, requests, below_ppm)
+            .then(|| format!("{denied} of {requests} requests were denied"))
+    }
+
     /// Whether the failures reach the threshold. With too few requests, they do only if the guard
     /// would be violated even if all missing requests succeeded.
     fn reaches_threshold(&self, failed: u64, requests: u64, below_ppm: u32) -> bool {
@@ -104,12 +170,7 @@ impl CanarySample<'_> {
 
     /// Refusals count like errors, unless the other backends' requests are refused too.
     fn excess_refusals(&self) -> u64 {
-        if self.baseline.refused == 0 {
-            return self.canary.refused;
-        }
-        let share =
-            |counts: &TrafficCounts| Proportion { count: counts.refused, total: counts.requests };
-        share(self.canary).excess_over(share(self.baseline))
+        added(self.canary, self.baseline, |counts| counts.refused)
     }
 
     fn excess_client_errors(&self) -> u64 {
@@ -137,13 +198,18 @@ impl CanarySample<'_> {
 }
 
 /// `count` out of `total` requests.
-#[derive(Debug, Clone, Copy)]
-struct Proportion {
-    count: u64,
-    total: u64,
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
+pub(super) struct Proportion {
+    pub(super) count: u64,
+    pub(super) total: u64,
 }
 
 impl Proportion {
+    pub(super) fn add(&mut self, other: Self) {
+        self.count = self.count.saturating_add(other.count);
+        self.total = self.total.saturating_add(other.total);
+    }
+
     /// The count in excess of the baseline's proportion, or 0 if the excess is not significant by a
     /// two-proportion z-test.
     fn excess_over(self, baseline: Self) -> u64 {

@@ -7,6 +7,7 @@ use rialto_control::traffic::{FlowSelector, MetricsWindow, WindowCursor};
 use rialto_types::id::{Revision, ServiceName, Timestamp};
 use rialto_types::traffic::{Histogram, Rates, ReportingGap, TrafficCounts};
 
+use super::guard::CanaryMetrics;
 use crate::limits;
 
 /// What one control plane node has counted for a rollout. It is not replicated: a node that
@@ -18,24 +19,29 @@ pub struct RolloutMonitor {
     cursor: WindowCursor,
     canary: TrafficCounts,
     baseline: TrafficCounts,
-    /// A step, and a reading of its clock with the instant of that reading.
-    clock: Option<((Revision, u32), Timestamp, Instant)>,
+    clock: StepClock,
 }
 
-/// A rollout's traffic metrics at one moment.
-#[derive(Debug, Clone, Default, PartialEq)]
-pub struct CanaryMetrics {
-    /// The canary's rates since the step began. `None` if only gateways that do not report metrics
-    /// carried its requests.
-    pub rates: Option<Rates>,
-    /// Describes a gateway that is not reporting metrics, if there is one.
-    pub reporting_gap: Option<String>,
-    /// The canary's requests since the step began, including pending ones.
-    pub(super) canary: TrafficCounts,
-    /// The last five minutes of `canary`: a long step must not dilute a new failure.
-    pub(super) recent: TrafficCounts,
-    /// The requests of the service's other backends, from five minutes before the rollout on.
-    pub baseline: TrafficCounts,
+/// A step, and a reading of its clock with the instant of that reading.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct StepClock(Option<((Revision, u32), Timestamp, Instant)>);
+
+impl StepClock {
+    /// The time in a step that began at `since`.
+    pub(super) fn read(
+        &mut self,
+        step: (Revision, u32),
+        since: Timestamp,
+        wall: Timestamp,
+        now: Instant,
+    ) -> Timestamp {
+        self.0.take_if(|(watched, ..)| *watched != step);
+        let (_, then, at) = *self.0.get_or_insert_with(|| {
+            let unnoticed = since.age(wall).min(2 * limits::TRAFFIC_INTERVAL);
+            (step, since.plus(unnoticed), now)
+        });
+        then.plus(now.saturating_duration_since(at))
+    }
 }
 
 impl RolloutMonitor {
@@ -47,13 +53,7 @@ impl RolloutMonitor {
         wall: Timestamp,
         now: Instant,
     ) -> Timestamp {
-        let step = (rollout.began, rollout.step);
-        self.clock.take_if(|(watched, ..)| *watched != step);
-        let (_, then, at) = *self.clock.get_or_insert_with(|| {
-            let unnoticed = rollout.since.age(wall).min(2 * limits::TRAFFIC_INTERVAL);
-            (step, rollout.since.plus(unnoticed), now)
-        });
-        then.plus(now.saturating_duration_since(at))
+        self.clock.read((rollout.began, rollout.step), rollout.since, wall, now)
     }
 
     /// Adds the window's new samples and returns the current metrics.
@@ -84,7 +84,7 @@ impl RolloutMonitor {
         let of_service =
             |flow: &FlowSelector<'_>| flow.service == Some(service) && has_backend(flow);
         let of_canary = |flow: &FlowSelector<'_>| of_service(flow) && is_canary(flow);
-        let over = observed_for(rollout, now);
+        let over = observed_for(rollout.since, now);
         let is_of_step = |age: Duration| over.is_some_and(|over| age < over);
 
         window.read_new(&mut self.cursor, of_service, |flow, age, counts| {
@@ -113,13 +113,20 @@ impl RolloutMonitor {
         // An unreachable node alone is no gap: its gateways report to another node or are gaps too.
         let is_gateway = |gap: &&ReportingGap| gap.gateway.is_some();
         let missing = window.gaps().iter().find(is_gateway).map(|gap| gap.text.clone());
-        CanaryMetrics { rates, reporting_gap: missing, canary, recent, baseline }
+        CanaryMetrics {
+            rates,
+            reporting_gap: missing,
+            canary,
+            recent,
+            baseline,
+            ..CanaryMetrics::default()
+        }
     }
 }
 
 /// How far back metrics belong to the current step; `None` while the step is still propagating.
-pub(super) fn observed_for(rollout: &RolloutRecord, now: Timestamp) -> Option<Duration> {
-    rollout.since.age(now).checked_sub(limits::ROLLOUT_SETTLE_TIME).filter(|over| !over.is_zero())
+pub(super) fn observed_for(since: Timestamp, now: Timestamp) -> Option<Duration> {
+    since.age(now).checked_sub(limits::ROLLOUT_SETTLE_TIME).filter(|over| !over.is_zero())
 }
 
 /// The current rates, with the totals of the whole step.

@@ -116,6 +116,10 @@ impl Operation {
             "shiftService" => json!({ "weights": { next: 1 } }),
             "unshiftService" | "tapService" => json!({}),
             "beginRollout" => teams::rollout(team),
+            "beginStagedChange" => json!({
+                "objects": [teams::object(Kind::HttpRoute, team)],
+                "plan": { "stages": ["east"], "every": "1m" },
+            }),
             "startFault" => json!({ "for": "5m", "percent": 2, "abort": 503 }),
             "explainRequest" => {
                 json!({ "fromCluster": "west", "service": format!("{team}-ns/{team}-web") })

@@ -18,6 +18,6 @@ fn a_rolled_back_rollout_shows_its_reason_in_the_list_and_its_service() {
     let described = render(&rollout, Style::default());
     assert!(described.contains("✕ to reviews-v3, step 2 of 3 (10%): WentBack"), "{described}");
     assert!(described.contains(why), "{described}");
-    let table = table(&Rollouts { items: vec![rollout] });
+    let table = table(&Rollouts { items: vec![rollout], staged: Vec::new() });
     assert!(table.contains("2/3") && table.contains(why), "{table}");
 }

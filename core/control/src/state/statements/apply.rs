@@ -175,6 +175,10 @@ impl State {
 
     fn claim_for(&self, cluster: &ClusterName, statement: Statement, at: ApplyContext) -> Claim {
         let statement = self.within_limits(cluster, statement);
+        let is_granted = self.may_state(cluster, &statement.key);
+        if let Some(reverted) = self.reverted_claim(&statement, is_granted) {
+            return reverted;
+        }
         let previous = self.statements.claim(cluster, &statement.key);
         let previous_spec = previous.and_then(Claim::spec);
         let error = self.check_statement(&statement, at).err();
@@ -190,12 +194,13 @@ impl State {
         };
         let mut claim = Claim {
             error: error.map(|it| printable(&format!("field `{}`: {}", it.field, it.reason))),
-            is_granted: self.may_state(cluster, &statement.key),
+            is_granted,
             bytes: json_bytes(&statement) + json_bytes(&substitute),
             since: at.revision,
             statement,
             substitute,
             is_over_budget,
+            is_reverted: false,
             was_valid,
         };
         if let Some(previous) = previous.filter(|_| previous_spec == claim.spec()) {
@@ -217,7 +222,7 @@ impl State {
             shorten(&mut invalid.field);
             shorten(&mut invalid.reason);
             invalid.targets.truncate(limits::STATEMENT_TARGETS_MAX);
-            return statement;
+            return Statement { staged: None, ..statement };
         }
         let bytes = json_bytes(&statement);
         let used = self.statements.by_cluster.get(cluster).map_or(0, |own| own.bytes);
@@ -237,7 +242,7 @@ impl State {
         let targets = targets_of(&statement);
         let content =
             StatementContent::Invalid(InvalidSpec { field: "spec".into(), reason, targets });
-        Statement { content, ..statement }
+        Statement { content, staged: None, ..statement }
     }
 
     /// The checks of a put. The agent has run most of them, but is not trusted to.
@@ -258,6 +263,10 @@ impl State {
             return Ok(());
         }
         let resource = resource_of(&statement.key, spec);
+        if let Some(plan) = &statement.staged {
+            plan.check()?;
+            self.check_shared_limits(&resource)?;
+        }
         let rules = KindRules::of(spec.kind());
         let checked = (rules.check_write)(self, &resource)
             .and_then(|()| (rules.check_put)(self, &resource, at.proposed_at));

@@ -50,23 +50,26 @@ impl State {
         let winner = winner.and_then(|winner| self.unless_names_taken(&record, winner));
         let in_force = winner.as_ref().map(|(_, spec)| spec.clone());
         let restrictions = record.restrictions_beside(in_force.as_ref(), silent);
-        let mut effect = match winner {
-            Some((cluster, spec)) => {
-                let resource = self.with_overrides(&record, &spec, current.as_ref());
-                self.write_stated(resource, Owner::Agent(cluster), at)
-            }
-            None if current.is_some() => self.remove_object(&key),
-            None => Effect::new(Success::Accepted, String::new()),
-        };
+        let object = winner.map(|(cluster, spec)| {
+            (self.with_overrides(&record, &spec, current.as_ref()), Owner::Agent(cluster))
+        });
         let is_restricted_anew = restrictions != record.restrictions;
+        if is_restricted_anew || in_force != record.in_force {
+            record.changed = at.revision;
+        }
+        let new = in_force.clone().filter(|_| in_force != record.in_force);
+        let record = StatedObject { in_force, restrictions, ..record };
+        let mut effect = if let Some(object) = object {
+            self.write_in_stages(record, new.as_ref(), object, at)
+        } else {
+            let removed = current.map(|_| self.remove_object(&key));
+            self.statements.put(record);
+            removed.unwrap_or_else(|| Effect::new(Success::Accepted, String::new()))
+        };
         if is_restricted_anew && effect.changes.is_empty() {
             effect.summary = format!("changed the differing versions that restrict {key}");
             effect.audited = true;
         }
-        if is_restricted_anew || in_force != record.in_force {
-            record.changed = at.revision;
-        }
-        self.statements.put(StatedObject { in_force, restrictions, ..record });
         effect
     }
 
@@ -91,7 +94,12 @@ impl State {
     }
 
     /// A change of only the owning cluster is no change of configuration, so it has no history.
-    fn write_stated(&mut self, resource: Resource, owner: Owner, at: ApplyContext) -> Effect {
+    pub(super) fn write_stated(
+        &mut self,
+        resource: Resource,
+        owner: Owner,
+        at: ApplyContext,
+    ) -> Effect {
         let key = resource.key();
         let current = self.objects.get(&key);
         let same = current.filter(|it| it.metadata.is_stated() && it.spec == resource.spec);
@@ -197,8 +205,14 @@ impl StatedObject {
         let newest = self.connected_versions(silent).iter().map(|it| it.since).max();
         let mut holding: Vec<Spec> = Vec::new();
         for SpecVersion { spec, origin, since, .. } in self.versions(silent) {
-            let holds = origin != VersionOrigin::Silent
-                || (self.is_in_effect(spec) && newest < Some(since));
+            let holds = match origin {
+                // A version that waits for its stages must not act in all clusters meanwhile.
+                VersionOrigin::Connected => {
+                    self.is_in_effect(spec) || self.plan_for(spec).is_none()
+                }
+                VersionOrigin::Silent => self.is_in_effect(spec) && newest < Some(since),
+                VersionOrigin::Orphan => true,
+            };
             if holds && is_restrictive(spec) && Some(spec) != in_force && !holding.contains(spec) {
                 holding.push(spec.clone());
             }

@@ -75,6 +75,9 @@ impl State {
         }
         if let Some(error) = &claim.error {
             let message = format!("{error}; {}", self.describe_substitute(record, claim));
+            if claim.is_reverted && claim.statement.staged.is_some() {
+                return StatementVerdict::Reverted { message };
+            }
             return StatementVerdict::Invalid { message };
         }
         if self.is_user_written(key) {
@@ -98,7 +101,7 @@ impl State {
             return StatementVerdict::Invalid { message };
         };
         if in_force == own {
-            return StatementVerdict::Accepted;
+            return self.verdict_in_force(claim);
         }
         let versions = record.versions(&self.statements.silent);
         let holders = versions.iter().filter(|it| it.spec == in_force);

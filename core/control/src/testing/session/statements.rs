@@ -2,6 +2,7 @@
 
 use rialto_types::id::{ClusterName, ServiceName, Timestamp};
 use rialto_types::object::{Key, Spec};
+use rialto_types::resource::staged::StagedPlan;
 use rialto_types::resource::statement::{
     InvalidSpec, Statement, StatementChange, StatementContent, StatementSource,
 };
@@ -51,6 +52,13 @@ impl StateFixture {
                 }
                 self.advance_rollout(service)
             }
+            "stage" => {
+                let puts = rest.split(" and ").map(|text| {
+                    let Action::Put(put) = put(text) else { panic!("`put` makes a put") };
+                    *put
+                });
+                Action::BeginStaged { puts: puts.collect(), plan: plan(&words) }
+            }
             "unshift" => return Some(self.unshift(&words)),
             "status" => return Some(self.statement_statuses(&key(&words))),
             "revert-summary" => {
@@ -79,7 +87,8 @@ impl StateFixture {
         let uid = words.iter().find_map(|word| word.strip_prefix("uid=")).unwrap_or("u1").into();
         let manager = Some("kubectl".into());
         let source = StatementSource { uid, generation: 1, created_at: self.now, manager };
-        Statement { key, source, content }
+        let staged = words.iter().any(|word| word.starts_with("stages=")).then(|| plan(&words));
+        Statement { key, source, content, staged }
     }
 
     /// What the leader proposes when a step has passed.
@@ -129,4 +138,13 @@ impl StateFixture {
         }
         text
     }
+}
+
+/// The plan in words such as `stages=east,rest stage-every=1m`, which stand for annotations.
+fn plan(words: &[&str]) -> Box<StagedPlan> {
+    let pairs =
+        words.iter().filter(|it| it.starts_with("stage")).filter_map(|it| it.split_once('='));
+    let annotations = pairs.map(|(name, value)| (format!("rialto.dev/{name}"), value.to_owned()));
+    let plan = StagedPlan::from_annotations(&annotations.collect());
+    Box::new(plan.expect("a valid plan").expect("`stages=`"))
 }
