@@ -95,3 +95,28 @@ test('a refusal is shown where it arose, with what to do', async () => {
   expect(verb().disabled).toBe(true);
   expect(applied).not.toHaveBeenCalled();
 });
+
+test('a click just after typing the reason is sent once, whatever its dry run returns', async () => {
+  let refuse: (() => void) | undefined;
+  let finish: () => void = () => undefined;
+  const applied = vi.fn(
+    () =>
+      new Promise<{ revision: string }>((resolve) => (finish = () => resolve({ revision: '1.8' }))),
+  );
+  const user = show(
+    (reason) =>
+      reason
+        ? new Promise((_, reject) => (refuse = () => reject(new ApiError(PROBLEM))))
+        : Promise.resolve({ revision: '1.7' }),
+    applied,
+  );
+  await waitFor(() => expect(verb().disabled).toBe(false));
+  await user.type(screen.getByLabelText('Reason'), 'kernel');
+  await waitFor(() => expect(refuse).toBeDefined());
+  await user.dblClick(verb());
+  expect(applied.mock.calls).toEqual([['kernel']]);
+  refuse?.();
+  finish();
+  await screen.findByText('All 3 gateways and DNS proxies serve it.');
+  expect(screen.queryByRole('alert')).toBeNull();
+});

@@ -3,8 +3,8 @@
 
 import { Button, Modal, TextInput } from '@mantine/core';
 import { useDebouncedValue } from '@mantine/hooks';
-import { useQuery } from '@tanstack/react-query';
-import { type ReactNode, useState } from 'react';
+import { hashKey, useQuery } from '@tanstack/react-query';
+import { type ReactNode, useRef, useState } from 'react';
 import { convergence, undo } from '../api/actions';
 import { problemFromError } from '../api/request';
 import type { Problem } from '../api/views';
@@ -55,20 +55,30 @@ export function ActionDialog<T extends Preview>({
   const [done, setDone] = useState<{ revision: string; before: string }>();
   const [problem, setProblem] = useState<Problem>();
   const [isBusy, setBusy] = useState(false);
+  // Set at once, so that a second click before the next render sends nothing.
+  const isSending = useRef(false);
+  const isReviewing = done === undefined && !isBusy;
+  const subject = hashKey([title, ...inputs]);
   const dryRun = useQuery({
-    queryKey: ['preview', title, settled, ...inputs],
-    queryFn: () => preview(settled),
-    enabled: done === undefined,
+    queryKey: ['preview', subject, settled],
+    queryFn: async () => ({ subject, preview: await preview(settled) }),
+    enabled: isReviewing,
     gcTime: 0,
     staleTime: 0,
     retry: false,
     placeholderData: (before) => before,
   });
-  const shown = problem ?? (dryRun.error ? problemFromError(dryRun.error) : undefined);
-  const isCurrent = dryRun.data !== undefined && !dryRun.isPlaceholderData && !dryRun.isFetching;
-  const nothing = dryRun.data !== undefined && (isNoOp?.(dryRun.data) ?? false);
+  const previewed = dryRun.data?.preview;
+  // A dry run that the write has overtaken fails, for example because the object now exists.
+  const refusal = isReviewing && dryRun.error ? problemFromError(dryRun.error) : undefined;
+  const shown = problem ?? refusal;
+  // The reason changes only the command, so the button stays enabled while its dry run is under way.
+  const isCurrent = dryRun.data?.subject === subject;
+  const nothing = previewed !== undefined && (isNoOp?.(previewed) ?? false);
 
   const act = async (call: () => Promise<{ revision: string }>, before: string) => {
+    if (isSending.current) return;
+    isSending.current = true;
     setBusy(true);
     setProblem(undefined);
     try {
@@ -76,6 +86,7 @@ export function ActionDialog<T extends Preview>({
     } catch (error) {
       setProblem(problemFromError(error));
     } finally {
+      isSending.current = false;
       setBusy(false);
     }
   };
@@ -88,16 +99,16 @@ export function ActionDialog<T extends Preview>({
             {children}
             <section aria-label="What will happen" aria-busy={!isCurrent} className="stack preview">
               <h3>What will happen</h3>
-              <AccessGains gains={dryRun.data?.gains} />
-              {describe(dryRun.data)}
-              {(dryRun.data?.warnings ?? []).map((warning) => (
+              <AccessGains gains={previewed?.gains} />
+              {describe(previewed)}
+              {(previewed?.warnings ?? []).map((warning) => (
                 <Note key={warning} level="degraded" title={warning} />
               ))}
             </section>
-            {(dryRun.data === undefined || dryRun.data.command != null) && (
+            {(previewed === undefined || previewed.command != null) && (
               <section aria-label="Equivalent command" className="stack">
                 <h3>Equivalent command</h3>
-                <Command text={dryRun.data?.command ?? 'rialto …'} />
+                <Command text={previewed?.command ?? 'rialto …'} />
               </section>
             )}
             <TextInput
@@ -117,7 +128,7 @@ export function ActionDialog<T extends Preview>({
                 size="sm"
                 loading={isBusy}
                 disabled={!isCurrent || nothing || dryRun.error !== null}
-                onClick={() => void act(() => apply(reason), dryRun.data?.revision ?? '')}
+                onClick={() => void act(() => apply(reason), previewed?.revision ?? '')}
               >
                 {verb}
               </Button>

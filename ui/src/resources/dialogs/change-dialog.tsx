@@ -56,13 +56,16 @@ export function ChangeDialog({
   const client = useQueryClient();
   const predict = usePredict();
   const isWritten = useRef(false);
+  const isWriting = useRef(false);
   const command = (reason: string) =>
     change.after === undefined
       ? deleteCommand(kind.name, fullName(change.before), reason)
       : applyCommand(toYaml(desiredState(change.after)), reason);
   const write = (isPreview: boolean, reason: string) =>
     writeObject(kind, change, { isPreview, reason }).catch((error: unknown) => {
-      if (isConflict(problemFromError(error))) onConflict?.();
+      // A dry run that the write has overtaken conflicts only with that write.
+      const isOvertaken = isPreview && (isWriting.current || isWritten.current);
+      if (!isOvertaken && isConflict(problemFromError(error))) onConflict?.();
       throw error;
     });
   return (
@@ -76,7 +79,8 @@ export function ChangeDialog({
         return { ...written, prediction, command: command(reason) };
       }}
       apply={async (reason) => {
-        const written = await write(false, reason);
+        isWriting.current = true;
+        const written = await write(false, reason).finally(() => (isWriting.current = false));
         isWritten.current = true;
         onWritten?.();
         return written;
