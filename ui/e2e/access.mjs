@@ -10,8 +10,10 @@ export const accessChecks = (openAs) => [
   [
     'a_viewer_is_offered_no_action_and_learns_who_could_grant_it',
     async () => {
-      const on = await openAs('viewer', '/services/books/reviews?act=shift');
+      const on = await openAs('viewer', '/services/books/reviews?act=shift&tab=policies');
       await on.getByRole('region', { name: 'Traffic policy' }).getByText('at most 64').waitFor();
+      await on.getByRole('tab', { name: 'Overview' }).click();
+      await on.getByRole('region', { name: 'Rollout' }).waitFor();
       const actions = on.getByRole('button', { name: /^(Shift|Inject|Pause|Roll back|Configure)/ });
       expect((await actions.count()) === 0, `offered: ${await actions.allTextContents()}`);
       await on.getByRole('button', { name: 'Who can let me change its traffic?' }).click();

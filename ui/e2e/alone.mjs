@@ -189,10 +189,52 @@ const checks = [
     },
   ],
   [
-    'the_api_panel_is_searched_and_opened_without_a_mouse',
+    'a_service_shows_cause_and_change_on_its_first_screen_and_the_rest_in_tabs',
     async () => {
       const on = await open();
       await on.goto(`${server.address}${PAGES.service}#code=any`);
+      await on.getByRole('list', { name: 'Probable causes' }).getByText('timeout 500ms').waitFor();
+      for (const first of ['.service-findings:last-child', '.chart-mark', '.change']) {
+        const y = await topOf(on, first);
+        expect(y < 750, `${first} is ${y} pixels down`);
+      }
+      await on.getByRole('img', { name: /504 RIA2004: now .* Changed at .*: shift/ }).waitFor();
+      await tabTo(on, '[role=tab]');
+      await on.keyboard.press('End');
+      const panels = {
+        changes: 'Changes',
+        api: 'API',
+        policies: 'WebAssembly filters',
+        routing: 'Subsets',
+        callers: 'Responses',
+        endpoints: 'Endpoints',
+      };
+      for (const [tab, name] of Object.entries(panels)) {
+        await on.waitForURL(`**?tab=${tab}`);
+        await on.getByRole('tabpanel').getByRole('region', { name, exact: true }).waitFor();
+        const sizes = SIZES.filter(([width]) => width < 2000);
+        await inEveryLook(on, `service-${tab}`, sizes, async (width) => {
+          const found = await on.evaluate(unexplained);
+          expect(found.length === 0, `${tab} at ${width}: ${found.join('; ')}`);
+        });
+        await on.keyboard.press('ArrowLeft');
+      }
+      await on.goto(`${server.address}${PAGES.service}?tab=nonsense`);
+      await on
+        .getByRole('region', { name: 'Status' })
+        .getByRole('link', { name: 'Routing' })
+        .click();
+      await on.getByRole('tabpanel', { name: 'Routing' }).getByText('timeout 500ms').waitFor();
+      await on.goBack();
+      await on.locator('.chart-mark').first().click();
+      await on.waitForURL('**/changes?open=1.58');
+    },
+  ],
+  [
+    'the_api_panel_is_searched_and_opened_without_a_mouse',
+    async () => {
+      const on = await open();
+      await on.goto(`${server.address}${PAGES.service}?tab=api#code=any`);
       const panel = on.getByRole('region', { name: 'API' });
       await tabTo(on, '[aria-label="Search operations"]');
       await on.keyboard.type('{id}');

@@ -119,7 +119,7 @@ await measure(
         .locator('tbody tr a')
         .nth(round % 20)
         .click();
-      await page.getByRole('heading', { name: 'Endpoints', exact: true }).waitFor();
+      await page.getByRole('heading', { name: 'Traffic', exact: true }).waitFor();
       await page.waitForTimeout(120);
       await page.goBack();
       await page.locator('tbody tr').first().waitFor();
@@ -129,6 +129,17 @@ await measure(
     'open a service': (event) => event !== 'popstate',
     'go back to all services': (event) => event === 'popstate',
   },
+);
+await page.locator('tbody tr a').first().click();
+await page.getByRole('tab').first().focus();
+await measure(
+  async () => {
+    for (let round = 0; round < ROUNDS; round += 1) {
+      await page.keyboard.press('ArrowRight');
+      await page.waitForTimeout(150);
+    }
+  },
+  { 'another tab of a service': (event) => event === 'keydown' },
 );
 await page.goto(`${address}/topology`);
 await page.locator('.map-cluster').first().waitFor();

@@ -45,6 +45,8 @@ async function jump(words, name, path) {
 
 /** @param {string} name */
 const panel = (name) => page.getByRole('region', { name, exact: true });
+/** @param {string} name */
+const openTab = (name) => page.getByRole('tab', { name, exact: true }).press('Enter');
 const dialog = page.getByRole('dialog');
 
 /** Calls the API as the web UI does, and returns the status. @param {string} method @param {string} path @param {unknown} [body] */
@@ -149,7 +151,7 @@ const checks = [
       await page.getByText(/^no endpoint can serve.*, for \d+ (s|min)$/).waitFor();
       await page
         .getByRole('listitem')
-        .filter({ hasText: /^vms: 0 of 1 endpoints, for \d+ (s|min): connecting to [\d.]+:9080: / })
+        .filter({ hasText: /0 of 1 endpoints in vms are healthy\s*connecting to [\d.]+:9080: / })
         .waitFor();
       await shot(page, 'demo-endpoint-killed');
       await accessible(page, 'a service whose endpoint was killed');
@@ -204,6 +206,14 @@ const checks = [
       await accessible(page, 'the dialog of a shift');
       await shot(page, 'demo-shift');
       await confirm('Shift traffic', 'test of the page');
+      await panel('Backends compared')
+        .getByRole('row', { name: /reviews-v3/ })
+        .waitFor();
+      await panel('Traffic')
+        .getByRole('img', { name: /Changed at [\d:]+: shift / })
+        .first()
+        .waitFor();
+      await openTab('Routing');
       const third = panel('Routes')
         .locator('.backends li', { has: page.getByRole('link', { name: 'books/reviews-v3' }) })
         .first();
@@ -275,6 +285,7 @@ const checks = [
       await faults.getByText(/^100 % of the calls from \S+console get 418$/).waitFor();
       await faults.getByText(/^in \d+ min, at /).waitFor();
       expect((await call()) === '418', 'the caller meets no fault');
+      await panel('Traffic').getByText('418 RIA2016').first().waitFor();
       await inAllViewports('fault');
       await faults.getByRole('button', { name: 'Stop…' }).press('Enter');
       await confirm('Stop faults', 'it was borne');
@@ -303,12 +314,15 @@ const checks = [
       expect(status === '403', `a caller that is not allowed still gets ${status}`);
       for (let calls = 0; calls < 5; calls += 1) await call();
       await jump('books reviews', 'books/reviews', '/services/books/reviews');
+      await openTab('Policies');
+      await panel('Access control').getByText('reviews-callers').waitFor();
+      await openTab('Callers');
+      await panel('Responses').getByText('403 RIA2002').waitFor();
       const refused = panel('Refused calls')
         .getByRole('row', { name: /books\/console/ })
         .first();
       await refused.getByText('RIA2002').waitFor();
       await refused.getByText(/[1-9]\d* calls/).waitFor();
-      await panel('Access control').getByText('reviews-callers').waitFor();
       await panel('Refused calls').scrollIntoViewIfNeeded();
       await shot(page, 'demo-refused');
       await accessible(page, 'a service with a refused caller');
@@ -373,7 +387,7 @@ const checks = [
         teams: '/teams',
         tokens: '/tokens',
         nodes: '/control-plane',
-        explain: '/services/books/details',
+        explain: '/services/books/details?tab=routing',
       };
       for (const [name, path] of Object.entries(pages)) {
         await page.goto(demo.address + path);

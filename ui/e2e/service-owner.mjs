@@ -149,6 +149,7 @@ const checks = [
     'explains_a_call',
     async () => {
       await openService('details');
+      await page.getByRole('tab', { name: 'Routing' }).click();
       await button('Explain').click();
       await panel('Explain a request').locator('.level[data-level="failing"]').waitFor();
       await panel('Explain a request')
@@ -160,6 +161,7 @@ const checks = [
   [
     'a_link_opens_the_policy_which_can_be_deleted',
     async () => {
+      await page.getByRole('tab', { name: 'Policies' }).click();
       await link('AccessPolicy books/details').first().click();
       await panel('Configuration').getByText('action: ALLOW').waitFor();
       await button('Delete…').click();

@@ -16,6 +16,7 @@ import { ErrorPage } from './pages/error-page';
 import { NotFound } from './pages/not-found';
 import { OverviewPage } from './pages/overview/overview';
 import { Root } from './pages/root';
+import { SERVICE_TAB_IDS, type ServiceTab } from './pages/services/service-tabs';
 import { lazyChunk } from './components/lazy-chunk';
 
 type Search = Record<string, unknown>;
@@ -25,6 +26,10 @@ export interface RangeSearch {
 }
 export interface SpanSearch {
   over?: Span;
+}
+export interface ServiceSearch extends SpanSearch {
+  tab?: ServiceTab;
+  act?: (typeof SERVICE_ACTS)[number];
 }
 export interface ServicesSearch extends RangeSearch {
   search?: string;
@@ -92,7 +97,8 @@ const services = createRoute({
 const service = createRoute({
   getParentRoute: () => root,
   path: '/services/$namespace/$name',
-  validateSearch: (search: Search): SpanSearch & { act?: (typeof SERVICE_ACTS)[number] } => ({
+  validateSearch: (search: Search): ServiceSearch => ({
+    tab: oneOf(search.tab, SERVICE_TAB_IDS),
     act: oneOf(search.act, SERVICE_ACTS),
     over: parseSpan(search.over),
   }),

@@ -1,9 +1,9 @@
 // Draws a chart with uPlot. Loaded lazily, which keeps uPlot out of the initial bundle.
 import uPlot from 'uplot';
 import 'uplot/dist/uPlot.min.css';
-import { useEffect, useRef } from 'react';
+import { useEffect, useMemo, useRef } from 'react';
 import { useColorScheme } from '@mantine/hooks';
-import { CHART_HEIGHT, type Line } from './chart-line';
+import { CHART_HEIGHT, CHART_LEFT, CHART_RIGHT, type Line, stack } from './chart-line';
 
 type Scheme = 'light' | 'dark';
 const colors: Record<Scheme, Map<string, string>> = { light: new Map(), dark: new Map() };
@@ -37,28 +37,35 @@ const TIME = new Intl.DateTimeFormat(undefined, {
 
 const DATE = new Intl.DateTimeFormat(undefined, { day: 'numeric', month: 'short' });
 const DAY_S = 86_400;
+/** Whole minutes, because the labels have no seconds. */
+const TIME_STEPS_S = [1, 2, 5, 10, 15, 30, 60, 120, 360, 720, 1440, 2880, 10_080].map(
+  (it) => it * 60,
+);
 
-function timeLabels(ticks: number[]): string[] {
-  const isLong = (ticks.at(-1) ?? 0) - (ticks[0] ?? 0) > 1.5 * DAY_S;
-  return ticks.map((seconds) => (isLong ? DATE : TIME).format(seconds * 1000));
+function timeLabels(ticks: number[], step: number): string[] {
+  return ticks.map((seconds) => (step >= DAY_S ? DATE : TIME).format(seconds * 1000));
 }
 
 export default function Plot({
-  lines,
+  lines: given,
   stepMs,
   end,
   format,
+  isStacked,
 }: {
   lines: Line[];
   stepMs: number;
   end: number;
   format: (value: number) => string;
+  isStacked: boolean;
 }) {
+  // The highest area is drawn first, and each lower one covers a part of it.
+  const lines = useMemo(() => (isStacked ? stack(given).toReversed() : given), [given, isStacked]);
   const box = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot>(undefined);
   // Not light at first and dark then, which would make each plot twice.
   const scheme = useColorScheme('light', { getInitialValueInEffect: false });
-  const shape = lines.map((line) => line.name).join();
+  const shape = lines.map((line) => line.name + line.color).join();
   const latest = useRef({ lines, stepMs, end });
   useEffect(() => {
     latest.current = { lines, stepMs, end };
@@ -70,13 +77,18 @@ export default function Plot({
     const text = colorOf(scheme, 'var(--dim)');
     const grid = { stroke: colorOf(scheme, 'var(--line)'), width: 1 };
     const font = `11px ${colorOf(scheme, 'var(--sans)')}`;
+    const fillOf = ({ color, isDashed }: Line) => {
+      const below = isStacked ? colorOf(scheme, 'var(--surface)') : 'transparent';
+      const mix = `${colorOf(scheme, color)} ${isStacked ? 55 : 9}%, ${below}`;
+      const overlaps = !isStacked && latest.current.lines.filter((it) => !it.isDashed).length > 1;
+      return isDashed || overlaps ? undefined : `color-mix(in srgb, ${mix})`;
+    };
     const made = new uPlot(
       {
         width: Math.max(80, element.clientWidth),
         height: CHART_HEIGHT,
         legend: { show: false },
-        // Leave room for the last time label, half of which extends past the plot.
-        padding: [8, 18, 0, 0],
+        padding: [12, CHART_RIGHT, 0, 0],
         cursor: { show: false },
         scales: { y: { range: (_, __, max) => [0, Math.max(max * 1.12, 0.1)] } },
         axes: [
@@ -86,15 +98,16 @@ export default function Plot({
             ticks: { show: false },
             font,
             size: 24,
-            space: 90,
-            values: (_, ticks) => timeLabels(ticks),
+            space: 56,
+            incrs: TIME_STEPS_S,
+            values: (_, ticks, _axis, _space, step) => timeLabels(ticks, step),
           },
           {
             stroke: text,
             grid,
             ticks: { show: false },
             font,
-            size: 58,
+            size: CHART_LEFT,
             space: 34,
             values: (_, ticks) => ticks.map((tick) => format(tick)),
           },
@@ -103,12 +116,10 @@ export default function Plot({
           {},
           ...latest.current.lines.map((line) => ({
             stroke: colorOf(scheme, line.color),
-            width: 1.75,
+            width: isStacked ? 1 : 1.75,
             dash: line.isDashed ? [5, 4] : undefined,
             points: { show: false },
-            fill: line.isDashed
-              ? undefined
-              : `color-mix(in srgb, ${colorOf(scheme, line.color)} 12%, transparent)`,
+            fill: fillOf(line),
           })),
         ],
       },
@@ -125,7 +136,7 @@ export default function Plot({
       made.destroy();
       plot.current = undefined;
     };
-  }, [scheme, shape, format]);
+  }, [scheme, shape, format, isStacked]);
 
   useEffect(() => {
     plot.current?.setData(data(lines, stepMs, end));

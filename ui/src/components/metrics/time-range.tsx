@@ -60,7 +60,7 @@ export function SpanPicker({
       <RangePicker<Span> options={SPANS} value={value} onChange={onChange} />
       <TextInput
         size="xs"
-        w={76}
+        w={86}
         aria-label="Custom time range, such as 36 h"
         placeholder="e.g. 36 h"
         enterKeyHint="go"

@@ -4,8 +4,9 @@
 import { useQuery } from '@tanstack/react-query';
 import { type Span, recentSpan } from '../../api/paths';
 import { api, problemFromError, unwrap } from '../../api/request';
-import type { Series } from '../../api/views';
-import { LatencyChart, TrafficChart } from './chart';
+import type { Series, StatusLine } from '../../api/views';
+import { LatencyChart, type Mark, TrafficChart } from './chart';
+import { StatusChart } from './statuses';
 import { Note } from '../panel';
 import { Prose } from '../prose';
 
@@ -16,12 +17,17 @@ export function TrafficCharts({
   at,
   over,
   service,
+  statuses = [],
+  marks,
 }: {
   series: Series;
   at: number;
   over: Span | undefined;
   /** If set, the charts are for this service and include its latency. */
   service?: string;
+  /** Prometheus has no statuses, so longer ranges show only requests and errors. */
+  statuses?: StatusLine[];
+  marks?: Mark[];
 }) {
   const past = recentSpan(over) === undefined ? over : undefined;
   const { data, error, dataUpdatedAt } = useQuery({
@@ -58,10 +64,14 @@ export function TrafficCharts({
     at: dataUpdatedAt,
     none: 'Prometheus has no data for this time range.',
   };
-  const shown = past === undefined ? recent : (known ?? loading);
+  const shown = { ...(past === undefined ? recent : (known ?? loading)), marks };
   return (
     <div className="charts">
-      <TrafficChart {...shown} />
+      {past === undefined && statuses.length > 0 ? (
+        <StatusChart {...shown} statuses={statuses} />
+      ) : (
+        <TrafficChart {...shown} />
+      )}
       {service !== undefined && <LatencyChart {...shown} />}
     </div>
   );

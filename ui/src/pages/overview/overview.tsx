@@ -12,6 +12,7 @@ import { AsOf, RateMetrics, Since } from '../../components/metrics/metrics';
 import { HealthIcon, HealthBadge, HealthBar } from '../../components/health-indicators';
 import { ClusterLink } from '../../components/links';
 import { MissingReports, Loading, Panel, ProblemNote } from '../../components/panel';
+import { marksOf } from '../../components/metrics/chart';
 import { SpanPicker } from '../../components/metrics/time-range';
 import { usePageTitle } from '../../components/shell/shell';
 import { TrafficCharts } from '../../components/metrics/traffic';
@@ -68,7 +69,12 @@ export function OverviewPage() {
                   rates={data.traffic.now}
                   remoteShare={data.traffic.remoteShare ?? null}
                 />
-                <TrafficCharts series={data.traffic.series} at={at} over={over} />
+                <TrafficCharts
+                  series={data.traffic.series}
+                  at={at}
+                  over={over}
+                  marks={marksOf(data.changes, at)}
+                />
               </div>
             </Panel>
             {busiest.data && <BusiestServices services={busiest.data} />}

@@ -10,7 +10,7 @@ import { problemFromError } from '../../api/request';
 import type { CallAccess, Level, ServiceApi } from '../../api/views';
 import { age, count } from '../../format';
 import { HealthIcon } from '../../components/health-indicators';
-import { Panel, ProblemNote } from '../../components/panel';
+import { Empty, Loading, Panel, ProblemNote } from '../../components/panel';
 import { Prose } from '../../components/prose';
 import { type Column, DataTable } from '../../components/tables/data-table';
 
@@ -37,11 +37,18 @@ export function ApiCatalog({ namespace, name }: { namespace: string; name: strin
     // An earlier visit's list may no longer be current.
     gcTime: 0,
   });
-  if (!data?.clusters.length) return null;
-  if (!error) return <ApiPanel key={data.service} api={data} />;
+  if (error) return <ProblemNote problem={problemFromError(error)} />;
+  if (!data) return <Loading label="the API" />;
+  if (data.clusters.length > 0) return <ApiPanel key={data.service} api={data} />;
   return (
     <Panel title="API">
-      <ProblemNote problem={problemFromError(error)} />
+      <Empty title="No API is listed">
+        <p>
+          Set <code className="inline">api.openapi</code> or{' '}
+          <code className="inline">api.grpcReflection</code> in the service’s export to see its
+          operations here, with who may call each.
+        </p>
+      </Empty>
     </Panel>
   );
 }

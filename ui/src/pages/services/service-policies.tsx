@@ -94,3 +94,30 @@ export function Access({ page: { access, row } }: { page: Pick<ServicePage, 'acc
     </Panel>
   );
 }
+
+export function Filters({ page: { filters } }: { page: Pick<ServicePage, 'filters'> }) {
+  if (filters.length === 0) return null;
+  return (
+    <Panel title="WebAssembly filters" note="in the order that requests pass them" isFlush>
+      <dl>
+        {filters.map(({ name, policy, url, sha256, settings }) => (
+          <div key={`${policy.name} ${name}`} className="setting">
+            <dt className="strong wrap">{name}</dt>
+            <dd className="wrap">
+              <p className="mono">{url}</p>
+              <p className="mono dim" title={sha256}>
+                SHA-256 {sha256.slice(0, 12)}…
+              </p>
+              {settings.map((text) => (
+                <p key={text}>{text}</p>
+              ))}
+            </dd>
+            <dd className="small">
+              <RefLink of={policy} text={policy.name} />
+            </dd>
+          </div>
+        ))}
+      </dl>
+    </Panel>
+  );
+}

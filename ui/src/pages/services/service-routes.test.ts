@@ -7,7 +7,9 @@ function shared(...rules: string[][]) {
     const [, service = '', cluster, weight] = /^(\w+)(?:@(\w+))?=(\d+)$/.exec(text) ?? [];
     return { service, cluster, weight: Number(weight), share: 0, level: 'healthy' as const };
   };
-  const found = sharedBackends(rules.map((rule) => ({ matches: [], backends: rule.map(backend) })));
+  const found = sharedBackends(
+    rules.map((rule) => ({ matches: [], settings: [], backends: rule.map(backend) })),
+  );
   return found.map(({ service, cluster }) => (cluster ? `${service}@${cluster}` : service));
 }
 

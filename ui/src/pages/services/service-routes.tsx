@@ -1,11 +1,12 @@
-// A service's route rules, with the share and the traffic of each backend.
+// A service's route rules, with the share and the traffic of each backend, and its subsets.
 
 import type { Backend, ServicePage } from '../../api/views';
 import { age } from '../../format';
-import { HealthIcon } from '../../components/health-indicators';
+import { HealthBadge, HealthIcon } from '../../components/health-indicators';
 import { RefLink, ServiceLink } from '../../components/links';
 import { RateText, ShareBar } from '../../components/metrics/metrics';
 import { Panel } from '../../components/panel';
+import { type Column, DataTable, rateColumns } from '../../components/tables/data-table';
 
 type Rule = ServicePage['routes'][number];
 
@@ -46,6 +47,15 @@ export function Routes({ page }: { page: ServicePage }) {
                 {rule.matches.length === 0 ? 'every request' : rule.matches.join(' and ')}
                 {rule.port != null && ` on port ${rule.port}`}
               </p>
+              {rule.settings.length > 0 && (
+                <ul className="rule-settings" aria-label="Timeouts, retries and filters">
+                  {rule.settings.map((text, at) => (
+                    <li key={at} className="tag">
+                      {text}
+                    </li>
+                  ))}
+                </ul>
+              )}
               <ul className="backends">
                 {rule.backends.map((backend) => (
                   <li key={keyOf(backend)}>
@@ -97,8 +107,39 @@ function BackendName({ backend }: { backend: Backend }) {
   return (
     <span className="row">
       <HealthIcon level={backend.level} />
-      <ServiceLink namespace={namespace} name={name} />
+      {backend.subset ? (
+        <>
+          <RefLink of={backend.subset} text={name} />
+          <span className="tag">subset</span>
+        </>
+      ) : (
+        <ServiceLink namespace={namespace} name={name} />
+      )}
       {backend.cluster && <span className="dim">in {backend.cluster}</span>}
     </span>
+  );
+}
+
+type Subset = ServicePage['subsets'][number];
+
+const SUBSETS: Column<Subset>[] = [
+  { name: 'Subset', cell: ({ ref }) => <RefLink of={ref} text={ref.name} /> },
+  { name: 'Labels', className: 'mono wrap', cell: ({ labels }) => labels },
+  {
+    name: 'Healthy endpoints',
+    cell: ({ level, clusters }) => {
+      const counts = clusters.map((it) => `${it.healthy} of ${it.total} in ${it.cluster}`);
+      return <HealthBadge level={level} text={counts.join(', ') || 'none reported'} />;
+    },
+  },
+  ...rateColumns<Subset>(),
+];
+
+export function Subsets({ page: { subsets, traffic } }: { page: ServicePage }) {
+  if (subsets.length === 0) return null;
+  return (
+    <Panel title="Subsets" note={`endpoints by label; last ${age(traffic.overMs)}`} isFlush>
+      <DataTable label="Subsets" columns={SUBSETS} rows={subsets} keyOf={({ ref }) => ref.name} />
+    </Panel>
   );
 }

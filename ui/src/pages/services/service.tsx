@@ -1,59 +1,51 @@
-// The detail page of one service: traffic, endpoints, routes, failover, callers and access control.
+// The page of one service. Its first tab says whether the service works and what changed.
 import { Button } from '@mantine/core';
-import { Link, getRouteApi } from '@tanstack/react-router';
-import { type ReactNode, Suspense, lazy } from 'react';
+import { getRouteApi } from '@tanstack/react-router';
+import { type ReactElement, Suspense, lazy } from 'react';
 import { views } from '../../api/paths';
 import { Allowed, usePermissions } from '../../api/permissions';
 import type { ServicePage } from '../../api/views';
-import { age, callerName, count, perSecond } from '../../format';
-import { PROBLEM_LEVELS } from '../../health';
 import { useView } from '../../live/live';
-import { ChangeList } from '../../components/changes';
-import { type Column, DataTable, rateColumns } from '../../components/tables/data-table';
-import { NoValue, RateMetrics, ShareBar } from '../../components/metrics/metrics';
 import { lazyChunk } from '../../components/lazy-chunk';
-import { HealthIcon, HealthBadge } from '../../components/health-indicators';
-import { ClusterLink, RefLink } from '../../components/links';
-import { Empty, MissingReports, Loading, Note, Panel, ProblemNote } from '../../components/panel';
-import { SpanPicker } from '../../components/metrics/time-range';
+import { HealthBadge } from '../../components/health-indicators';
+import { MissingReports, Loading, ProblemNote } from '../../components/panel';
 import { PageHeader } from '../../components/shell/shell';
-import { TrafficCharts } from '../../components/metrics/traffic';
+import { Tabs } from '../../components/tabs';
 import { ServiceActions } from '../../resources/dialogs/service-actions';
 import { Explain } from './explain';
-import { Faults } from '../traffic/faults';
-import { HealthReasons } from './reasons';
-import { RolloutSection, useRollout } from '../traffic/rollout';
+import { useRollout } from '../traffic/rollout';
 import { ApiCatalog } from './service-api';
+import { Callers, Dependencies, Refusals, Responses } from './service-callers';
 import { Addresses, DirectAccess, Endpoints, StatefulService } from './service-endpoints';
-import { RequestFlow } from './service-flow';
+import { Failover } from './service-failover';
 import { LocalRules } from './service-local-rules';
-import { Access, TrafficPolicy } from './service-policies';
-import { Routes } from './service-routes';
-import { Prose } from '../../components/prose';
+import { ServiceChanges, ServiceOverview } from './service-overview';
+import { Access, Filters, TrafficPolicy } from './service-policies';
+import { Routes, Subsets } from './service-routes';
+import { SERVICE_TABS, SERVICE_TAB_IDS, type ServiceTab } from './service-tabs';
 import '../pages.css';
+import './service.css';
 
 const ShiftDialog = lazy(lazyChunk(() => import('../traffic/shift')));
 const StartFaultDialog = lazy(lazyChunk(() => import('../traffic/fault-start')));
 const StopFaultsDialog = lazy(lazyChunk(() => import('../traffic/fault-stop')));
 const route = getRouteApi('/services/$namespace/$name');
-const CHANGES_SHOWN = 4;
 
 export function ServicePageView() {
   const { namespace, name } = route.useParams();
-  const { act, over } = route.useSearch();
+  const { act, over, tab = 'overview' } = route.useSearch();
   const navigate = route.useNavigate();
   const { data, problem, at, isPrevious } = useView<ServicePage>(
     views.service(namespace, name, over),
   );
   const title = `${namespace}/${name}`;
-  const { rollout, isPending } = useRollout(title);
+  const { isPending } = useRollout(title);
   const isOther = isPrevious && (data?.row.name !== name || data.row.namespace !== namespace);
   // Wait for both the view and the rollout, to avoid a layout shift.
   const page = isOther || isPending ? undefined : data;
   const level = page?.row.level ?? 'unknown';
-  const isHealthy = !PROBLEM_LEVELS.has(level);
   const setAct = (next: typeof act) =>
-    void navigate({ search: { act: next, over }, replace: true });
+    void navigate({ search: (search) => ({ ...search, act: next }), replace: true });
   const location = `namespace:${namespace}`;
   const mayOperate = usePermissions().can('operate', 'Service', location);
   const close = () => setAct(undefined);
@@ -70,7 +62,7 @@ export function ServicePageView() {
               {name}
             </span>
             {page?.row.workspace != null && <span className="tag">{page.row.workspace}</span>}
-            {page && <HealthBadge level={level} text={isHealthy ? page.row.text : undefined} />}
+            {page && <HealthBadge level={level} />}
           </>
         }
       >
@@ -90,78 +82,19 @@ export function ServicePageView() {
       {!page && !problem && <Loading label={title} rows={16} />}
       {page && (
         <>
-          {!isHealthy && <HealthReasons page={page} at={at} />}
-          <MissingReports gaps={page.gaps} />
-          {page.conflicts.map((conflict) => (
-            <Note key={conflict} level="degraded" title={conflict} />
-          ))}
-          {page.notCarried?.map((port) => (
-            <Note key={port} level="idle" title={port} />
-          ))}
-          {page.faults && (
-            <Faults
-              namespace={namespace}
-              faults={page.faults}
-              at={at}
-              onStop={() => setAct('stop-faults')}
-            />
-          )}
-          {rollout && <RolloutSection rollout={rollout} />}
-          <Panel
-            title="Traffic"
-            note={`from all clusters, metrics over the last ${age(page.traffic.overMs)}`}
-            actions={
-              <SpanPicker
-                value={over}
-                onChange={(chosen) =>
-                  void navigate({ search: { act, over: chosen }, replace: true })
-                }
-              />
-            }
+          <Tabs
+            key={title}
+            label={title}
+            selected={tab}
+            tabs={SERVICE_TAB_IDS.map((id) => ({
+              id,
+              name: SERVICE_TABS[id],
+              level: page.causes.find(({ topic }) => topic === id)?.level,
+            }))}
           >
-            <div className="stack" style={{ gap: 14 }}>
-              <RateMetrics rates={page.traffic.now} remoteShare={page.row.remoteShare ?? null} />
-              <TrafficCharts series={page.traffic.series} at={at} over={over} service={title} />
-            </div>
-          </Panel>
-          <div className="pair">
-            <div className="column">
-              <RequestFlow page={page} />
-              <Callers page={page} />
-              <LocalRules page={page} />
-              <DirectAccess page={page} />
-            </div>
-            <div className="column">
-              <Endpoints page={page} at={at} />
-              <StatefulService page={page} />
-              <Addresses page={page} />
-              <Panel
-                title="Changes"
-                isFlush
-                note="that affect this service"
-                actions={
-                  <Link to="/changes" search={{ subject: `Service/${title}` }} className="small">
-                    All changes
-                  </Link>
-                }
-              >
-                <ChangeList changes={page.changes.slice(0, CHANGES_SHOWN)} at={at} />
-              </Panel>
-            </div>
-          </div>
-          <Section title="Routing">
-            <Routes page={page} />
-            <Failover page={page} />
-          </Section>
-          <Explain page={page} />
-          <Section title="Policies">
-            <div className="column">
-              <TrafficPolicy policies={page.policies} />
-              <Refusals page={page} />
-            </div>
-            <Access page={page} />
-          </Section>
-          <ApiCatalog namespace={namespace} name={name} />
+            {tab !== 'overview' && <MissingReports gaps={page.gaps} />}
+            <TabContent tab={tab} page={page} at={at} />
+          </Tabs>
           {mayOperate && (
             <Suspense fallback={null}>
               {act === 'shift' && page.shift && <ShiftDialog page={page} onClose={close} />}
@@ -175,146 +108,73 @@ export function ServicePageView() {
   );
 }
 
-function Section({ title, children }: { title: string; children: ReactNode }) {
-  return (
-    <>
-      <p className="eyebrow section-title">{title}</p>
-      <div className="pair">{children}</div>
-    </>
-  );
-}
-
-function Failover({ page }: { page: ServicePage }) {
-  return (
-    <Panel
-      title="Failover"
-      note={
-        page.failover.policy ? (
-          <>
-            set by <RefLink of={page.failover.policy} />, current share of new calls
-          </>
-        ) : (
-          'no policy: default order, current share of new calls'
-        )
-      }
-    >
-      <div className="ladder">
-        {page.failover.perCluster.length === 0 && <p className="dim">No cluster calls it yet.</p>}
-        {page.routes.some(({ matches }) => matches.length > 0) && (
-          <p className="dim small">For calls that take the route’s least specific rule.</p>
-        )}
-        {page.failover.perCluster.map(({ from, order }) => (
-          <div key={from}>
-            <h3>
-              Callers in <ClusterLink name={from} />
-            </h3>
-            <ol>
-              {order.map((one, index) => (
-                <li key={one.cluster}>
-                  <HealthIcon level={one.level} />
-                  <span className="wrap">
-                    <span className="dim">{index + 1}. </span>
-                    {one.cluster}
-                  </span>
-                  <ShareBar value={one.share} label={`${from} to ${one.cluster}`} />
-                  <span className="dim small wrap">
-                    <Prose text={one.why} />
-                  </span>
-                </li>
-              ))}
-            </ol>
+function TabContent({
+  tab,
+  page,
+  at,
+}: {
+  tab: ServiceTab;
+  page: ServicePage;
+  at: number;
+}): ReactElement {
+  switch (tab) {
+    case 'overview':
+      return <ServiceOverview page={page} at={at} />;
+    case 'endpoints':
+      return (
+        <div className="pair">
+          <div className="column">
+            <Endpoints page={page} at={at} />
+            <StatefulService page={page} />
           </div>
-        ))}
-      </div>
-    </Panel>
-  );
-}
-
-const CALLERS: Column<ServicePage['callers'][number]>[] = [
-  {
-    name: 'Caller',
-    className: 'wrap',
-    cell: ({ identity, text }) => (
-      <span title={identity == null ? text : `${identity}: ${text}`}>{callerName(identity)}</span>
-    ),
-  },
-  { name: 'From', cell: ({ cluster }) => cluster },
-  {
-    name: 'Served by',
-    cell: ({ cluster, destination }) => (
-      <>
-        {destination ?? <NoValue why="not served" />}
-        {destination != null && destination !== cluster && (
-          <>
-            {' '}
-            <span className="tag">remote</span>
-          </>
-        )}
-      </>
-    ),
-  },
-  ...rateColumns<ServicePage['callers'][number]>(),
-];
-
-function Callers({ page }: { page: ServicePage }) {
-  return (
-    <Panel title="Callers" note={`last ${age(page.traffic.overMs)}`} isFlush>
-      {page.callers.length === 0 ? (
-        <Empty title={`No calls in the last ${age(page.traffic.overMs)}`}>
-          <p>
-            Callers appear here with their identity once they call the service by DNS name or
-            virtual IP.
-          </p>
-        </Empty>
-      ) : (
-        <DataTable
-          label="Callers"
-          columns={CALLERS}
-          rows={page.callers}
-          keyOf={({ identity, cluster, destination }) => `${identity}/${cluster}/${destination}`}
-        />
-      )}
-    </Panel>
-  );
-}
-
-const REFUSALS: Column<ServicePage['refusals'][number]>[] = [
-  {
-    name: 'Caller',
-    className: 'wrap',
-    cell: ({ identity, text }) => <span title={identity ?? undefined}>{text}</span>,
-  },
-  {
-    name: 'Reason',
-    className: 'wrap',
-    cell: ({ reason, code }) => (
-      <>
-        <Prose text={reason} /> <span className="dim">{code}</span>
-      </>
-    ),
-  },
-  { name: 'Refused', isNumber: true, cell: (refusal) => perSecond(refusal.perSecond) },
-  { name: 'Total', isNumber: true, cell: (refusal) => `${count(refusal.count)} calls` },
-];
-
-function Refusals({ page }: { page: ServicePage }) {
-  return (
-    <Panel title="Refused calls" note={`last ${age(page.traffic.overMs)}`} isFlush>
-      {page.refusals.length === 0 ? (
-        <Empty title="No calls were refused">
-          <p>
-            Calls that a policy denies, or that the gateways refuse for another reason, are counted
-            here.
-          </p>
-        </Empty>
-      ) : (
-        <DataTable
-          label="Refused calls"
-          columns={REFUSALS}
-          rows={page.refusals}
-          keyOf={({ identity, cluster, code }) => `${identity}/${cluster}/${code}`}
-        />
-      )}
-    </Panel>
-  );
+          <div className="column">
+            <Addresses page={page} />
+          </div>
+        </div>
+      );
+    case 'callers':
+      return (
+        <div className="pair">
+          <div className="column">
+            <Callers page={page} />
+            <Dependencies page={page} />
+          </div>
+          <div className="column">
+            <Responses page={page} />
+            <Refusals page={page} />
+          </div>
+        </div>
+      );
+    case 'routing':
+      return (
+        <div className="pair">
+          <div className="column">
+            <Routes page={page} />
+            <Subsets page={page} />
+            <Explain page={page} />
+          </div>
+          <div className="column">
+            <Failover page={page} />
+            <LocalRules page={page} />
+          </div>
+        </div>
+      );
+    case 'policies':
+      return (
+        <div className="pair">
+          <div className="column">
+            <TrafficPolicy policies={page.policies} />
+            <Filters page={page} />
+          </div>
+          <div className="column">
+            <Access page={page} />
+            <DirectAccess page={page} />
+          </div>
+        </div>
+      );
+    case 'api':
+      return <ApiCatalog namespace={page.row.namespace} name={page.row.name} />;
+    case 'changes':
+      return <ServiceChanges page={page} at={at} />;
+  }
 }
