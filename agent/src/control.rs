@@ -51,6 +51,7 @@ use crate::edge::files::EdgeFiles;
 use crate::edge::{self, ConnectedEdges, EdgeTables};
 use crate::external::{ExternalRegistry, ExternalResolver, ExternalSpecs, SpecStore};
 use crate::feed::Feed;
+use crate::inventory::InventorySender;
 use crate::kubernetes::provider::KubernetesProvider;
 use crate::limits;
 use crate::link;
@@ -173,6 +174,7 @@ impl RunningAgent {
             components: component_findings.subscribe(),
             direct_access: edges.direct_access,
             local_rules: edges.local_rules,
+            inventory: edges.inventory.subscribe(),
         };
         let inputs = (&outputs, &findings, &component_findings);
         let roster =
@@ -203,6 +205,7 @@ impl RunningAgent {
             connected_edges: edges.connected,
             events: gateway_sender,
             findings: component_findings,
+            inventory: edges.inventory,
             probes: in_cluster.map(|kube| kube.probes.clone()).unwrap_or_default(),
             streams: TaskTracker::new(),
             metrics: metrics.clone(),
@@ -268,6 +271,7 @@ fn start_controllers(
 type UsageByService = BTreeMap<ServiceName, EndpointUsage>;
 
 struct EdgeChannels {
+    inventory: InventorySender,
     local_rules: watch::Receiver<LocalRules>,
     direct_access: watch::Receiver<DirectAccessResults>,
     tls: watch::Receiver<TlsUpdate>,
@@ -286,15 +290,16 @@ fn start_edges(
 ) -> EdgeChannels {
     let (table_sender, tables) = watch::channel(None);
     let (finding_sender, compiled) = watch::channel(Vec::new());
+    let inventory = InventorySender::default();
     let report = outputs.report.subscribe();
     if let Some(kube) = joined.in_cluster {
         let agent = (&joined.cluster, &joined.identity);
-        kube.start_edge(tasks, config, agent, report, (table_sender, finding_sender));
+        kube.start_edge(tasks, config, agent, report, (table_sender, finding_sender, &inventory));
     } else if let Some(edge) = config.edge.clone() {
         let ages = StateFile::new(&config.data_folder, "route-ages");
         let services = outputs.services.subscribe();
-        let files =
-            EdgeFiles { config: edge, services, tables: table_sender, findings: finding_sender };
+        let (tables, findings, inventory) = (table_sender, finding_sender, inventory.clone());
+        let files = EdgeFiles { config: edge, services, tables, findings, inventory };
         spawn(tasks, "the reader of Gateways", files.run(ages));
     }
     let (connected, streams) = watch::channel(ConnectedEdges::new());
@@ -315,7 +320,7 @@ fn start_edges(
     let (summaries, local_rules) = watch::channel(LocalRules::default());
     let summarizing = edge::summarize(tables.clone(), outputs.table.subscribe(), summaries);
     spawn(tasks, "the summary of local rules", summarizing);
-    EdgeChannels { local_rules, direct_access, tls, tables, connected, findings }
+    EdgeChannels { inventory, local_rules, direct_access, tls, tables, connected, findings }
 }
 
 fn start_external(

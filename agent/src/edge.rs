@@ -38,7 +38,7 @@ pub(crate) fn publish_tables(
     let previous = sender.borrow().clone().unwrap_or_default();
     let mut tables = BTreeMap::new();
     for (name, compiled) in &compilation.gateways {
-        let Some(name) = gateway_name(name) else { continue };
+        let Some(name) = name.as_gateway() else { continue };
         let before = previous.get(&name).cloned().flatten();
         let changed = compiled.table.as_ref().filter(|table| before.as_deref() != Some(*table));
         tables.insert(name, changed.map(|table| Arc::new(table.clone())).or(before));
@@ -75,15 +75,6 @@ pub(crate) fn served_settings(
     let tables = sender.borrow().clone().unwrap_or_default();
     tables.values().flatten().map(|it| (it.gateway.clone(), it.settings.clone())).collect()
 }
-
-/// `None` if the name is not one RFC 1123 label, which identities and Kubernetes labels need.
-pub(crate) fn gateway_name(name: &ObjectName) -> Option<GatewayName> {
-    Some(GatewayName { namespace: name.namespace.clone(), name: name.name.parse().ok()? })
-}
-
-/// Why [`gateway_name`] returns `None`.
-pub(crate) const UNUSABLE_NAME: &str =
-    "`metadata.name`: expected at most 63 lower-case letters, digits or dashes; rename the Gateway";
 
 /// The table of a Gateway that does not exist.
 pub(crate) fn empty_table(gateway: &GatewayName) -> EdgeTable {

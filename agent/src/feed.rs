@@ -41,6 +41,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use crate::edge::{ConnectedEdges, EdgeTables};
 use crate::gateways::Advertised;
+use crate::inventory::InventorySender;
 use crate::kubernetes::review::TokenReviewer;
 use crate::limits;
 use crate::metrics::Metrics;
@@ -84,6 +85,7 @@ pub struct Feed {
     pub connected_edges: watch::Sender<ConnectedEdges>,
     pub events: mpsc::Sender<FeedEvent>,
     pub findings: watch::Sender<ComponentFindings>,
+    pub inventory: InventorySender,
     pub probes: GatewayProbes,
     /// Owns the tasks of open streams.
     pub streams: TaskTracker,
@@ -326,6 +328,7 @@ impl TableSubscriber {
         let reason = self.serve().await;
         self.feed.connected_edges.send_if_modified(|all| all.remove(&self.stream_id).is_some());
         self.feed.findings.send_if_modified(|current| current.remove(&self.stream_id).is_some());
+        self.feed.inventory.remove_certificates(self.stream_id);
         self.feed.metrics.subscribers.dec();
         tracing::info!(role = %self.role, id = %self.id, reason, "a local component disconnected");
     }
@@ -394,6 +397,11 @@ impl TableSubscriber {
             Some(FromPart::Hello(hello)) => hello,
             Some(FromPart::Findings(bytes)) => {
                 self.handle_findings(&bytes);
+                return Ok(());
+            }
+            Some(FromPart::Certificates(json)) => {
+                let gateway = self.edge.gateway.as_ref();
+                self.feed.inventory.set_certificates(self.stream_id, gateway, &json);
                 return Ok(());
             }
             Some(FromPart::Reached(response)) if self.runs_probes() => {

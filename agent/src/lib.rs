@@ -10,6 +10,7 @@
 //! - [`gateways`]: tracks this cluster's gateways
 //! - `machines`: the other gateway machines and the hosts of a fleet
 //! - `documents`: the main loop; `control`: startup and shutdown
+//! - [`inventory`]: the Gateways and certificates that `rialto get` lists
 //! - [`link`]: the control plane session
 //! - [`refused_exports`]: the exports that no grant of the cluster covers
 //! - [`resolver`]: resolves host names and SRV records
@@ -27,6 +28,7 @@ pub mod edge;
 pub mod external;
 pub mod feed;
 pub mod gateways;
+pub mod inventory;
 pub mod kubernetes;
 mod limits;
 pub mod link;

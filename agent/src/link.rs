@@ -43,6 +43,7 @@ use crate::aggregate::VersionedReport;
 use crate::apis::ApiChannels;
 use crate::external::ExternalSpecs;
 use crate::feed::ComponentFindings;
+use crate::inventory::Inventory;
 use crate::limits;
 use crate::refused_exports::RefusedExports;
 
@@ -84,6 +85,7 @@ pub struct FindingSources {
     pub components: watch::Receiver<ComponentFindings>,
     pub direct_access: watch::Receiver<DirectAccessResults>,
     pub local_rules: watch::Receiver<LocalRules>,
+    pub inventory: watch::Receiver<Inventory>,
 }
 
 impl FindingSources {
@@ -95,6 +97,7 @@ impl FindingSources {
             Ok(()) = self.components.changed() => {}
             Ok(()) = self.direct_access.changed() => {}
             Ok(()) = self.local_rules.changed() => {}
+            Ok(()) = self.inventory.changed() => {}
             else => std::future::pending().await,
         }
     }
@@ -370,6 +373,8 @@ impl Link {
         let version = env!("CARGO_PKG_VERSION").to_owned();
         let direct_access = sources.findings.direct_access.borrow_and_update().clone();
         let local_rules = sources.findings.local_rules.borrow_and_update().clone();
+        let own = sources.identity.svid().summary();
+        let inventory = Some(sources.findings.inventory.borrow_and_update().to_report(own));
         let diagnostics = DiagnosticsReport {
             version,
             at,
@@ -377,6 +382,7 @@ impl Link {
             findings,
             direct_access,
             local_rules,
+            inventory,
         };
         let bytes = serde_json::to_vec(&diagnostics).expect("findings are JSON");
         send(sender, ToBridge::Examination(bytes.into())).await

@@ -27,6 +27,7 @@ use rialto_types::edge::{EdgeExplainRequest, EdgeExplanation, EdgeTable};
 use rialto_types::error::{Code, Problem};
 use rialto_types::finding::Finding;
 use rialto_types::id::{ClusterName, Role, TrustDomain};
+use rialto_types::inventory::CertificateSummary;
 use rialto_types::local::LocalTable;
 use rialto_types::quota::{Demands, QuotaShares};
 use rialto_types::resource::cluster::{bridge_trust_domain, trust_domain};
@@ -378,6 +379,10 @@ impl ConfigHandler for GatewayControl {
 
     fn findings(&self) -> Option<watch::Receiver<Vec<Finding>>> {
         Some(self.metrics.findings.subscribe())
+    }
+
+    fn certificates(&self) -> Vec<CertificateSummary> {
+        self.edge.iter().flat_map(|edge| edge.state.certificates.summaries()).collect()
     }
 }
 

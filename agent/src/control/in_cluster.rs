@@ -30,6 +30,7 @@ use crate::config::{AgentMode, Config, KubernetesConfig};
 use crate::documents::Outputs;
 use crate::edge::EdgeTables;
 use crate::edge::backend_tls::TlsUpdate;
+use crate::inventory::InventorySender;
 use crate::kubernetes::api::KubeClient;
 use crate::kubernetes::cluster_local::{AliasedServices, ClusterLocalController};
 use crate::kubernetes::diagnose::{ClusterDiagnostics, hostnames};
@@ -265,7 +266,11 @@ impl InCluster {
         config: &Config,
         (cluster, identity): (&ClusterName, &Identity),
         report: watch::Receiver<Option<VersionedReport>>,
-        (tables, findings): (watch::Sender<Option<EdgeTables>>, watch::Sender<Vec<Finding>>),
+        (tables, findings, inventory): (
+            watch::Sender<Option<EdgeTables>>,
+            watch::Sender<Vec<Finding>>,
+            &InventorySender,
+        ),
     ) {
         let Some(pods) = self.config.edge.clone() else { return };
         let controller = EdgeController {
@@ -281,6 +286,7 @@ impl InCluster {
             snapshot: self.snapshot.subscribe(),
             tables,
             findings,
+            inventory: inventory.clone(),
             route_statuses: self.gateway_route_statuses.clone(),
         };
         tasks.spawn(controller.run().map(|()| "the controller of edge gateways"));

@@ -21,6 +21,7 @@ use super::findings::{publish_findings, status_findings};
 use super::{EdgeTables, certificate_files, publish_tables};
 use crate::config::EdgeFilesConfig;
 use crate::discovery::store::StateFile;
+use crate::inventory::InventorySender;
 use crate::limits;
 use crate::provider::static_file::FileWatch;
 
@@ -38,11 +39,13 @@ pub(crate) struct EdgeFiles {
     pub(crate) tables: watch::Sender<Option<EdgeTables>>,
     /// Files have no status, so problems go to `rialto check` and the log.
     pub(crate) findings: watch::Sender<Vec<Finding>>,
+    pub(crate) inventory: InventorySender,
 }
 
 impl EdgeFiles {
     /// Runs until the sender of the services is dropped.
     pub(crate) async fn run(mut self, ages_file: StateFile) {
+        self.inventory.expect_gateways();
         let mut saved: RouteAges = ages_file.load().unwrap_or_default();
         let mut directory = Directory { ages: saved.clone(), ..Directory::default() };
         loop {
@@ -71,6 +74,7 @@ impl EdgeFiles {
             findings.extend(status_findings(&compilation));
             findings.extend(unattached_objects(&inputs, &compilation));
             publish_tables(&compilation, &self.tables);
+            self.inventory.set_gateways(&compilation);
         }
         publish_findings(findings, &self.findings);
     }

@@ -54,13 +54,7 @@ pub(crate) fn problem(
     conditions: &[Condition],
     is_served: bool,
 ) -> Option<Finding> {
-    let Condition { reason, message, .. } = conditions.iter().find(|it| match it.kind {
-        ConditionKind::Accepted | ConditionKind::ResolvedRefs => !it.is_true,
-        ConditionKind::Conflicted | ConditionKind::PartiallyInvalid => it.is_true,
-        ConditionKind::Programmed
-        | ConditionKind::OverlappingTLSConfig
-        | ConditionKind::InsecureFrontendValidationMode => false,
-    })?;
+    let Condition { reason, message, .. } = conditions.iter().find(|it| it.is_problem())?;
     // The rejected settings may be restrictions.
     let is_harmless = is_served && *reason != Reason::InvalidParameters;
     let level = if is_harmless { FindingLevel::Warning } else { FindingLevel::Failed };

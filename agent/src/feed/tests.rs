@@ -16,6 +16,7 @@ fn feed() -> (Feed, mpsc::Receiver<FeedEvent>) {
     let cluster: ClusterName = "east".parse().expect("a cluster name");
     let feed = Feed {
         probes: Default::default(),
+        inventory: Default::default(),
         domain: trust_domain(&cluster),
         cluster,
         allowed_uid: USER,

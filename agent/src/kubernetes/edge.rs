@@ -36,6 +36,7 @@ use crate::aggregate::VersionedReport;
 use crate::edge::findings::{publish_findings, status_findings};
 use crate::edge::{EdgeTables, local_services, publish_tables};
 use crate::events::{send_if_changed, services_changed};
+use crate::inventory::InventorySender;
 use crate::limits;
 
 mod backend_tls;
@@ -67,12 +68,14 @@ pub(crate) struct EdgeController {
     pub(crate) snapshot: watch::Receiver<Option<Arc<Snapshot>>>,
     pub(crate) tables: watch::Sender<Option<EdgeTables>>,
     pub(crate) findings: watch::Sender<Vec<Finding>>,
+    pub(crate) inventory: InventorySender,
     pub(crate) route_statuses: watch::Sender<Option<GatewayRouteStatuses>>,
 }
 
 impl EdgeController {
     /// Runs until dropped.
     pub(crate) async fn run(mut self) {
+        self.inventory.expect_gateways();
         let (sender, mut updates) = mpsc::channel(limits::KUBERNETES_UPDATES_MAX);
         let mut tasks = JoinSet::new();
         let mut cache = EdgeCache::new(&self.config.secret_namespaces);
@@ -149,6 +152,7 @@ impl EdgeController {
         let mut findings = inputs::unusable_names(cache);
         findings.extend(status_findings(&compilation));
         publish_findings(findings, &self.findings);
+        self.inventory.set_gateways(&compilation);
         send_if_changed(&self.route_statuses, Some(previous.route_statuses(routes, &compilation)));
         let svid = self.identity.svid();
         let context = PodContext {

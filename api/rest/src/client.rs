@@ -29,6 +29,7 @@ use rialto_types::duration;
 use rialto_types::edge::EdgeExplainRequest;
 use rialto_types::error::Problem;
 use rialto_types::id::{ClusterName, InstanceId, Namespace, Revision, ServiceName};
+use rialto_types::inventory::{CertificateList, GatewayList};
 use rialto_types::object::{Document, Key, Kind, Resource};
 use rialto_types::resource::cluster::{JoinTokenIssued, JoinTokenRequest};
 use rialto_types::resource::rollout::{RolloutControl, RolloutRequest};
@@ -326,6 +327,14 @@ impl RestClient {
 
     pub async fn status(&self) -> ClientResult<FederationStatus> {
         self.read("/api/v1/status", &[]).await
+    }
+
+    pub async fn gateways(&self) -> ClientResult<GatewayList> {
+        self.read("/api/v1/gateways", &[]).await
+    }
+
+    pub async fn certificates(&self) -> ClientResult<CertificateList> {
+        self.read("/api/v1/certificates", &[]).await
     }
 
     pub async fn convergence(&self, revision: Option<Revision>) -> ClientResult<Convergence> {

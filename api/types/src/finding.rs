@@ -1,9 +1,12 @@
 //! An agent's diagnostics of itself and its cluster.
 
+use std::sync::Arc;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::id::{Namespace, ServiceName, Timestamp};
+use crate::inventory::ClusterInventory;
 use crate::limits;
 use crate::local_rules::LocalRules;
 use crate::resource::direct_access::DirectAccessResults;
@@ -92,6 +95,9 @@ pub struct DiagnosticsReport {
     pub direct_access: DirectAccessResults,
     #[serde(default, skip_serializing_if = "LocalRules::is_empty")]
     pub local_rules: LocalRules,
+    /// Absent from an agent of an earlier release.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub inventory: Option<ClusterInventory>,
 }
 
 /// An agent's latest diagnostics.
@@ -114,13 +120,17 @@ pub struct AgentDiagnostics {
     pub direct_access: DirectAccessResults,
     #[serde(default, skip_serializing_if = "LocalRules::is_empty")]
     pub local_rules: LocalRules,
+    /// Absent from an agent of an earlier release.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(skip)]
+    pub inventory: Option<Arc<ClusterInventory>>,
 }
 
 impl AgentDiagnostics {
-    /// For lists of clusters, which the rules would make many times larger.
+    /// For lists of clusters, which the rules and the inventory would make many times larger.
     #[must_use]
     pub fn without_local_rules(&self) -> Self {
-        Self { local_rules: LocalRules::default(), ..self.clone() }
+        Self { local_rules: LocalRules::default(), inventory: None, ..self.clone() }
     }
 
     /// Why the agent cannot read the source that a service came from.

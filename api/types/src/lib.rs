@@ -7,7 +7,7 @@
 //! - [`rbac`]: users, verbs and scopes; [`token`]: the contents of a join token
 //! - [`snapshot`], [`local`]: data plane configuration from the control plane and the agent
 //! - [`edge`]: Gateways, their routes and statuses, and the table that an edge gateway serves
-//! - [`report`], [`finding`], [`usage`], [`local_rules`]: what an agent reports
+//! - [`report`], [`finding`], [`usage`], [`local_rules`], [`inventory`]: what an agent reports
 //! - [`traffic`], [`quota`]: a gateway's statistics, and its share of global rate limits
 //! - [`format`]: document format versions
 //! - [`validity`]: when a certificate is trusted, renewed and replaced
@@ -26,6 +26,7 @@ pub mod finding;
 pub mod fleet;
 pub mod format;
 pub mod id;
+pub mod inventory;
 pub mod labels;
 pub mod limits;
 pub mod local;

@@ -12,6 +12,8 @@ use std::time::Duration;
 pub const ERROR_TEXT_CHARS_MAX: usize = 120;
 /// Bytes of all labels, or all annotations, of one object (Kubernetes allows 256 KiB in all).
 pub const METADATA_BYTES_MAX: usize = 64 * 1024;
+/// Characters of an object's `description`: a page of text. Tables and the history repeat it.
+pub const DESCRIPTION_CHARS_MAX: usize = 4_096;
 
 // resources
 
@@ -264,6 +266,16 @@ pub const FINDING_TEXT_CHARS_MAX: usize = 1_000;
 pub const LOCAL_RULES_BYTES_MAX: usize = 32 * 1024;
 /// Those of all agents of one control plane node, which share a gRPC message with their health.
 pub const LOCAL_RULES_TOTAL_BYTES_MAX: usize = 512 * 1024;
+/// A cluster's list of Gateways, routes and certificates: about 500 of them.
+pub const INVENTORY_BYTES_MAX: usize = 64 * 1024;
+/// Those of all agents of one control plane node, which share a gRPC message with their health.
+pub const INVENTORY_TOTAL_BYTES_MAX: usize = 512 * 1024;
+/// Certificates that one component reports: its own, and one for each of 255 host names.
+pub const COMPONENT_CERTIFICATES_MAX: usize = 256;
+/// An edge warns this long before a certificate expires, but only in the last sixth of its
+/// lifetime, because ACME clients renew when a third is left.
+pub const EDGE_CERTIFICATE_WARNING_TIME: Duration = Duration::from_secs(14 * 24 * 3_600);
+pub const EDGE_CERTIFICATE_WARNING_DIVISOR: u32 = 6;
 
 /// Exceptions of one export, and labels or ports of one exception; they are sent with its import.
 pub const DIRECT_ACCESS_ITEMS_MAX: usize = 16;

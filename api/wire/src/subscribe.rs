@@ -27,6 +27,7 @@ use rialto_types::api::{ExplainRequest, Explanation};
 use rialto_types::edge::{EdgeExplainRequest, EdgeExplanation, EdgeTable};
 use rialto_types::error::{Code, Problem};
 use rialto_types::finding::Finding;
+use rialto_types::inventory::CertificateSummary;
 use rialto_types::local::LocalTable;
 use rialto_types::snapshot::Snapshot;
 use rialto_types::{quota, traffic};
@@ -98,6 +99,11 @@ pub trait ConfigHandler: Send + Sync + 'static {
     /// Problems on this component's machine, which reach `rialto check` through the agent.
     fn findings(&self) -> Option<watch::Receiver<Vec<Finding>>> {
         None
+    }
+
+    /// The certificates in use besides the component's own, for `rialto get certificates`.
+    fn certificates(&self) -> Vec<CertificateSummary> {
+        Vec::new()
     }
 
     /// Receives the agent's view of whether the platform still routes connections here.

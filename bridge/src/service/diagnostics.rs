@@ -13,9 +13,9 @@ use rialto_insight::causes::group_checks;
 use rialto_insight::check::{
     CaStatus, CheckInput, InternalStatus, StoredObjects, check_upgrade_effects,
 };
-use rialto_insight::direct_access;
 use rialto_insight::origins::add_origins;
 use rialto_insight::visibility::Visibility;
+use rialto_insight::{direct_access, inventory};
 use rialto_operations::rollout::staged::explain_versions;
 use rialto_rest::secret::TokenSecret;
 use rialto_rest::server::{ApiResult, StatusApi};
@@ -26,6 +26,7 @@ use rialto_types::edge::{EdgeExplainRequest, EdgeExplanation};
 use rialto_types::error::{Code, Problem};
 use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::id::{ClusterName, InstanceId, Revision, ServiceName};
+use rialto_types::inventory::{CertificateList, GatewayList};
 use rialto_types::object::{Kind, Permission, RoleKind};
 use rialto_types::rbac::{Location, UserInfo, Verb};
 use rialto_types::resource::cluster::ContactState;
@@ -65,6 +66,22 @@ impl StatusApi for DiagnosticsService {
         let (visibility, gathered) = self.gather_liveness(user).await;
         let name = self.node.federation_name.clone();
         FederationStatus { name, ..federation_status(&visibility.state(), &gathered) }
+    }
+
+    async fn gateways(&self, user: &UserInfo) -> GatewayList {
+        let LivenessReports { merged, warnings, .. } = self.node.gather_liveness().await;
+        let mut list = inventory::gateways(&self.node.visibility(user), &merged);
+        list.warnings.extend(warnings);
+        list
+    }
+
+    async fn certificates(&self, user: &UserInfo) -> CertificateList {
+        let LivenessReports { merged, warnings, .. } = self.node.gather_liveness().await;
+        let visibility = self.node.visibility(user);
+        let authorities = authorities(&visibility.state());
+        let mut list = inventory::certificates(&visibility, &merged, &authorities, now());
+        list.warnings.extend(warnings);
+        list
     }
 
     async fn check(&self, user: &UserInfo) -> ApiResult<CheckReport> {
@@ -314,6 +331,15 @@ fn internal_status(state: &State, gathered: LivenessReports) -> InternalStatus {
     let reports = gathered.members.into_iter();
     let nodes =
         reports.filter_map(|report| Some((state.member(report.raft_id)?.name.clone(), report.own)));
+    InternalStatus {
+        nodes: nodes.collect(),
+        group_size: None,
+        authorities: authorities(state),
+        heartbeats: gathered.merged.standings,
+    }
+}
+
+fn authorities(state: &State) -> Vec<CaStatus> {
     let authorities = state.all_cas().filter_map(|(cluster, ca)| {
         let certificate = authority::trust_anchor(&trust::domain_of(cluster), ca.issuer).ok()?;
         let anchor = TrustAnchor::parse(&certificate).ok()?;
@@ -324,10 +350,5 @@ fn internal_status(state: &State, gathered: LivenessReports) -> InternalStatus {
             rotation: ca.rotation.map(|rotation| rotation.phase),
         })
     });
-    InternalStatus {
-        nodes: nodes.collect(),
-        group_size: None,
-        authorities: authorities.collect(),
-        heartbeats: gathered.merged.standings,
-    }
+    authorities.collect()
 }

@@ -7,6 +7,7 @@
 //!  state, change or outage, health, metrics ---> plan (where traffic would go)
 //!  state, question ---> access_review (who may do or call what, and why)
 //!  gateways' calls, liveness, user ---> tap (what a watcher sees, and what is missing)
+//!  agents' reports ---> inventory (Gateways and certificates)
 //!  observed calls ---> suggest (an AccessPolicy that allows them)
 //! ```
 
@@ -16,6 +17,7 @@ pub mod check;
 pub(crate) mod connectivity;
 pub mod cost;
 pub mod direct_access;
+pub mod inventory;
 mod limits;
 mod local_rules;
 pub mod origins;

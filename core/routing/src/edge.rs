@@ -15,6 +15,7 @@ pub mod compile;
 pub mod explain;
 mod hostname;
 mod inputs;
+mod inventory;
 mod limiter;
 mod proxy_protocol;
 mod router;

@@ -21,7 +21,9 @@ use rialto_types::edge::{CertificateFiles, EdgeListener, EdgeTable};
 use rialto_types::error::Chain;
 use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::id::Timestamp;
+use rialto_types::inventory::{CertificateKind, CertificateSummary};
 use rialto_types::text::plain_pem;
+use rialto_types::validity;
 use rialto_wire::identity::{self, host_cert};
 use rustls::ServerConfig;
 use rustls::pki_types::pem::PemObject as _;
@@ -206,6 +208,20 @@ impl CertificateStore {
         findings.sort_by_key(|finding| finding.level != FindingLevel::Failed);
         findings.truncate(limits::CERTIFICATE_FINDINGS_MAX);
         findings
+    }
+
+    /// Each certificate under the name of its Secret, which its directory has.
+    pub fn summaries(&self) -> Vec<CertificateSummary> {
+        let summary = |(files, entry): (&CertificateFiles, &StoredCertificate)| {
+            let mut parts = files.chain.iter().rev().skip(1).map(|it| it.to_string_lossy());
+            let name = parts.next().unwrap_or_default();
+            let name = format!("{}/{name}", parts.next().unwrap_or_default());
+            let Validity { from, until } = entry.validity;
+            let dates = validity::Validity { not_before: from, not_after: until };
+            let dates = entry.current.is_some().then_some(dates);
+            CertificateSummary::new(CertificateKind::Listener, name, dates)
+        };
+        self.entries.read().iter().map(summary).collect()
     }
 
     fn certificates_of(&self, listener: &EdgeListener) -> Vec<Arc<CertifiedKey>> {

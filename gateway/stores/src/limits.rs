@@ -2,6 +2,10 @@
 
 use std::time::Duration;
 
+pub(crate) use rialto_types::limits::{
+    EDGE_CERTIFICATE_WARNING_DIVISOR, EDGE_CERTIFICATE_WARNING_TIME,
+};
+
 /// The least time between two fetches of a key set. Any client can cause one with a made-up `kid`.
 pub(crate) const JWKS_FETCH_INTERVAL_MIN: Duration = Duration::from_secs(2);
 /// The time for one fetch, including DNS and TLS.
@@ -16,10 +20,6 @@ pub(crate) const JWKS_FILE_BYTES_MAX: u64 = 1024 * 1024;
 pub(crate) const JWKS_FINDINGS_MAX: usize = 4;
 /// Bytes of a certificate or key file: the most that a Kubernetes Secret holds.
 pub(crate) const EDGE_CERTIFICATE_FILE_BYTES_MAX: u64 = 1024 * 1024;
-/// An edge warns this long before a certificate expires, but only in the last sixth of its
-/// lifetime, because ACME clients renew when a third is left.
-pub(crate) const EDGE_CERTIFICATE_WARNING_TIME: Duration = Duration::from_secs(14 * 24 * 3_600);
-pub(crate) const EDGE_CERTIFICATE_WARNING_DIVISOR: u32 = 6;
 /// How long `rialto check` names a refused client certificate. Any client can cause the log line,
 /// so it is written only once in this time.
 pub(crate) const HANDSHAKE_FINDING_TIME: Duration = Duration::from_secs(600);

@@ -87,6 +87,7 @@ impl East {
             summaries: constant(),
             findings: FindingSources {
                 local_rules: watch::channel(Default::default()).1,
+                inventory: watch::channel(Default::default()).1,
                 registry: constant(),
                 cluster: constant(),
                 edges: constant(),

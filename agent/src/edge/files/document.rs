@@ -14,7 +14,6 @@ use rialto_wire::identity::foreign::clean_bundle;
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::edge::{UNUSABLE_NAME, gateway_name};
 use crate::limits;
 
 /// The objects by kind and name, as in `HTTPRoute shop/web`.
@@ -52,7 +51,7 @@ pub(super) enum ObjectError {
          ListenerSet, ReferenceGrant, BackendTLSPolicy, Namespace or ConfigMap"
     )]
     Kind,
-    #[error("{}", UNUSABLE_NAME)]
+    #[error("{}", ObjectName::UNUSABLE_FOR_GATEWAY)]
     GatewayName,
     #[error("`data`: `ca.crt` must hold certificates in PEM, at most 64 KiB")]
     Bundle,
@@ -166,7 +165,7 @@ fn parse_spec(kind: &str, meta: ObjectMeta, spec: &Value) -> Result<FileObject, 
         return Ok(FileObject::ListenerSet(Arc::new(set)));
     }
     if kind == "Gateway" {
-        gateway_name(&meta.name).ok_or(ObjectError::GatewayName)?;
+        meta.name.as_gateway().ok_or(ObjectError::GatewayName)?;
         let gateway = Gateway::parse(meta, spec);
         gateway.spec.as_ref().map_err(Clone::clone)?;
         return Ok(FileObject::Gateway(Arc::new(gateway)));

@@ -115,6 +115,7 @@ impl Machine {
             services: watch::channel(Some(Arc::default())).1,
             tables: watch::Sender::default(),
             findings: watch::Sender::default(),
+            inventory: InventorySender::default(),
         };
         Self { root, directory: Directory::default(), files }
     }

@@ -15,7 +15,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 use super::cache::{EdgeCache, EdgeKind, EdgeObject};
 use super::manifest::CERTIFICATES_PATH;
-use crate::edge::{UNUSABLE_NAME, certificate_files, gateway_name};
+use crate::edge::certificate_files;
 use crate::kubernetes::statements::CONTROLLER;
 
 pub(super) fn is_own_class(class: &EdgeObject) -> bool {
@@ -34,7 +34,7 @@ pub(super) fn own_gateways(cache: &EdgeCache) -> impl Iterator<Item = &EdgeObjec
 }
 
 fn has_service(cache: &EdgeCache, gateway: &EdgeObject) -> bool {
-    let name = gateway.name().as_ref().and_then(gateway_name);
+    let name = gateway.name().as_ref().and_then(ObjectName::as_gateway);
     name.is_some_and(|name| cache.owned(EdgeKind::Service, &name).is_some())
 }
 
@@ -83,14 +83,18 @@ pub(super) fn collect(cache: &EdgeCache) -> EdgeInputs {
 pub(super) fn unusable_names(cache: &EdgeCache) -> Vec<Finding> {
     let names = own_gateways(cache).filter_map(EdgeObject::name);
     let finding = |name: ObjectName| {
-        Finding::new(&format!("Gateway {name}"), FindingLevel::Failed, UNUSABLE_NAME)
-            .with_owner(FindingOwner::Namespace(name.namespace))
+        Finding::new(
+            &format!("Gateway {name}"),
+            FindingLevel::Failed,
+            ObjectName::UNUSABLE_FOR_GATEWAY,
+        )
+        .with_owner(FindingOwner::Namespace(name.namespace))
     };
-    names.filter(|name| gateway_name(name).is_none()).map(finding).collect()
+    names.filter(|name| name.as_gateway().is_none()).map(finding).collect()
 }
 
 fn parse_gateway(object: &EdgeObject) -> Option<Gateway> {
-    let meta = object.meta().filter(|meta| gateway_name(&meta.name).is_some())?;
+    let meta = object.meta().filter(|meta| meta.name.as_gateway().is_some())?;
     Some(Gateway::parse(meta, &object.spec))
 }
 

@@ -12,7 +12,6 @@ use super::cache::{EdgeCache, EdgeKind, EdgeObject};
 use super::inputs::{is_own_class, not_copied, own_gateways};
 use super::manifest::{Manifests, PodContext, mounted_secrets};
 use super::status::{Workload, class_status, gateway_status, is_programmed, listener_set_status};
-use crate::edge::{UNUSABLE_NAME, gateway_name};
 
 /// For each Gateway, why one of its objects cannot be written.
 pub(super) type Failures = BTreeMap<GatewayName, String>;
@@ -47,7 +46,7 @@ pub(super) fn build(
     for object in own_gateways(cache) {
         let Some(key) = object.name() else { continue };
         let (Some(name), Some(gateway), Some(compiled)) =
-            (gateway_name(&key), parsed.get(&key), compilation.gateways.get(&key))
+            (key.as_gateway(), parsed.get(&key), compilation.gateways.get(&key))
         else {
             let status = gateway_status(object, &unusable_name(), &Workload::default(), now);
             plan.add_status(EdgeKind::Gateway, object, status);
@@ -129,7 +128,8 @@ impl Plan {
 
 fn unusable_name() -> GatewayStatus {
     let kinds = [ConditionKind::Accepted, ConditionKind::Programmed];
-    let conditions = kinds.map(|kind| Condition::unmet(kind, Reason::Invalid, UNUSABLE_NAME));
+    let conditions =
+        kinds.map(|kind| Condition::unmet(kind, Reason::Invalid, ObjectName::UNUSABLE_FOR_GATEWAY));
     GatewayStatus { conditions: conditions.into(), listeners: Vec::new() }
 }
 

@@ -24,6 +24,7 @@ use rialto_types::api::{
     UnshiftRequest, UnshiftResult, WriteResponse,
 };
 use rialto_types::edge::EdgeExplainRequest;
+use rialto_types::inventory::{CertificateList, GatewayList};
 use rialto_types::object::{Kind, RoleKind};
 use rialto_types::rbac::Verb::{Delete, Operate, Read, Write};
 use rialto_types::resource::cluster::{JoinTokenIssued, JoinTokenRequest};
@@ -226,6 +227,14 @@ fn status_routes(routes: &mut ApiRoutes) {
         .summary("The state of the whole federation.")
         .response::<FederationStatus>(200);
     routes.add(status::status, Anywhere.needs(Read, RoleKind::Federation), operation);
+    let operation = read_op("/api/v1/gateways", "listGateways")
+        .summary("Lists the Gateways of all clusters, with the statuses of their routes.")
+        .response::<GatewayList>(200);
+    routes.add(status::gateways, Anywhere.needs(Read, Kind::Service), operation);
+    let operation = read_op("/api/v1/certificates", "listCertificates")
+        .summary("Lists the certificates of CAs, listeners and components, with their expiry.")
+        .response::<CertificateList>(200);
+    routes.add(status::certificates, Anywhere.needs(Read, RoleKind::Federation), operation);
     let operation = read_op("/api/v1/convergence", "getConvergence")
         .summary("Shows which components serve a revision.")
         .query::<ConvergenceQuery>()

@@ -10,6 +10,7 @@ use rialto_types::api::check::CheckReport;
 use rialto_types::api::{Convergence, ExplainRequest, Explanation, FederationStatus};
 use rialto_types::edge::EdgeExplainRequest;
 use rialto_types::id::Revision;
+use rialto_types::inventory::{CertificateList, GatewayList};
 use rialto_types::rbac::UserInfo;
 use rialto_types::traffic::{TrafficHistory, TrafficHistoryQuery, TrafficQuery, TrafficSummary};
 
@@ -20,6 +21,12 @@ use super::response::{ApiResult, HandlerResult, JsonBody, Principal};
 #[async_trait]
 pub trait StatusApi: Debug + Send + Sync {
     async fn status(&self, user: &UserInfo) -> FederationStatus;
+
+    /// The Gateways that the agents report, with the statuses of their routes.
+    async fn gateways(&self, user: &UserInfo) -> GatewayList;
+
+    /// The CAs, and the certificates that the agents report.
+    async fn certificates(&self, user: &UserInfo) -> CertificateList;
 
     /// Runs the checks now.
     async fn check(&self, user: &UserInfo) -> ApiResult<CheckReport>;
@@ -55,6 +62,22 @@ pub(super) async fn status(
     _: StrictQuery<NoQuery>,
 ) -> Json<FederationStatus> {
     Json(api.status(&caller.user).await)
+}
+
+pub(super) async fn gateways(
+    api: Backend,
+    caller: Principal,
+    _: StrictQuery<NoQuery>,
+) -> Json<GatewayList> {
+    Json(api.gateways(&caller.user).await)
+}
+
+pub(super) async fn certificates(
+    api: Backend,
+    caller: Principal,
+    _: StrictQuery<NoQuery>,
+) -> Json<CertificateList> {
+    Json(api.certificates(&caller.user).await)
 }
 
 pub(super) async fn check(

@@ -7,7 +7,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::id::{Namespace, Timestamp};
+use crate::id::{GatewayName, Namespace, Timestamp};
 use crate::resource::validate::FieldError;
 use crate::text;
 
@@ -23,6 +23,17 @@ pub const MULTICLUSTER_GROUP: &str = "multicluster.x-k8s.io";
 pub struct ObjectName {
     pub namespace: Namespace,
     pub name: String,
+}
+
+impl ObjectName {
+    /// Why [`Self::as_gateway`] returns `None`.
+    pub const UNUSABLE_FOR_GATEWAY: &str = "`metadata.name`: expected at most 63 lower-case \
+                                            letters, digits or dashes; rename the Gateway";
+
+    /// `None` if the name is not one RFC 1123 label, which identities and Kubernetes labels need.
+    pub fn as_gateway(&self) -> Option<GatewayName> {
+        Some(GatewayName { namespace: self.namespace.clone(), name: self.name.parse().ok()? })
+    }
 }
 
 impl fmt::Display for ObjectName {

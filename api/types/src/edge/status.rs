@@ -26,6 +26,17 @@ impl Condition {
     pub fn unmet(kind: ConditionKind, reason: Reason, message: impl Into<String>) -> Self {
         Self { kind, is_true: false, reason, message: message.into() }
     }
+
+    /// Whether the object's owner must correct something.
+    pub fn is_problem(&self) -> bool {
+        match self.kind {
+            ConditionKind::Accepted | ConditionKind::ResolvedRefs => !self.is_true,
+            ConditionKind::Conflicted | ConditionKind::PartiallyInvalid => self.is_true,
+            ConditionKind::Programmed
+            | ConditionKind::OverlappingTLSConfig
+            | ConditionKind::InsecureFrontendValidationMode => false,
+        }
+    }
 }
 
 /// Defines an enum whose variants are spelled as Gateway API spells them.

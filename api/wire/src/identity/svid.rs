@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use crate::limits;
 use rialto_types::id::{SpiffeId, Timestamp};
+use rialto_types::inventory::{CertificateKind, CertificateSummary};
 use rialto_types::validity::Validity;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
@@ -62,6 +63,13 @@ impl Svid {
     /// Leaf first, then its issuer.
     pub fn chain(&self) -> &[CertificateDer<'static>] {
         &self.certified.cert
+    }
+
+    /// The certificate as `rialto get certificates` lists it.
+    pub fn summary(&self) -> CertificateSummary {
+        let component = self.id().as_component();
+        let name = component.map(|(role, id)| format!("{role}/{id}")).unwrap_or_default();
+        CertificateSummary::new(CertificateKind::Component, name, Some(self.validity()))
     }
 
     pub fn not_before(&self) -> Timestamp {

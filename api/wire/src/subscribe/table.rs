@@ -14,6 +14,7 @@ use rialto_types::error::Chain;
 use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::format::Format;
 use rialto_types::id::ZoneName;
+use rialto_types::inventory::CertificateSummary;
 use rialto_types::local::LocalTable;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
@@ -299,6 +300,9 @@ impl TableSession<'_> {
                     warnings.extend(self.config.link.control_plane_finding());
                     warnings.extend(self.names.findings.borrow().clone());
                     reporter.heartbeat(&sender, warnings).await?;
+                    let mut certificates = vec![self.config.identity.svid().summary()];
+                    certificates.extend(self.receiver.certificates());
+                    reporter.report_certificates(&sender, certificates).await?;
                     continue;
                 }
             };
@@ -402,6 +406,7 @@ async fn next_findings(findings: &mut Option<watch::Receiver<Vec<Finding>>>) -> 
 struct FindingReporter {
     findings: Vec<Finding>,
     warnings: Vec<Finding>,
+    certificates: Vec<CertificateSummary>,
 }
 
 impl FindingReporter {
@@ -409,6 +414,20 @@ impl FindingReporter {
         let findings: Vec<&Finding> = self.findings.iter().chain(&self.warnings).collect();
         let bytes = serde_json::to_vec(&findings).expect("findings are JSON");
         send(sender, ToAgent::Findings(bytes.into())).await
+    }
+
+    /// Sends them if they changed. An agent of an earlier release ignores the message.
+    async fn report_certificates(
+        &mut self,
+        sender: &mpsc::Sender<LocalMessage>,
+        certificates: Vec<CertificateSummary>,
+    ) -> Result<(), SubscriptionError> {
+        if self.certificates == certificates {
+            return Ok(());
+        }
+        let bytes = serde_json::to_vec(&certificates).expect("certificates are JSON");
+        self.certificates = certificates;
+        send(sender, ToAgent::Certificates(bytes.into())).await
     }
 
     /// Sends a heartbeat, or the findings if the warnings changed.

@@ -315,6 +315,7 @@ fn agent_findings_are_reported_with_their_age_and_clock_skew() {
     let start = start();
     let told = |at: u64, count: usize| DiagnosticsReport {
         local_rules: Default::default(),
+        inventory: None,
         direct_access: Default::default(),
         version: "0.0.0".into(),
         at: Timestamp::from_unix_ms(at),

@@ -43,7 +43,8 @@ impl Visibility {
             let health = health.filter(|summary| self.sees_services_in(&summary.service.namespace));
             let examined = agent.examined.as_ref().map(|examined| {
                 let findings = examined.findings.iter().filter_map(|it| self.finding(it)).collect();
-                let mut visible = AgentDiagnostics { findings, ..examined.clone() };
+                let mut visible =
+                    AgentDiagnostics { findings, inventory: None, ..examined.clone() };
                 visible.local_rules.rules = examined
                     .local_rules
                     .rules

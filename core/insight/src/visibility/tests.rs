@@ -163,6 +163,7 @@ fn findings_keep_their_text_only_for_visible_services() {
         health_age_ms: None,
         examined: Some(AgentDiagnostics {
             local_rules: Default::default(),
+            inventory: None,
             direct_access: Default::default(),
             version,
             clock_ahead_ms: 0,

@@ -19,6 +19,7 @@ fn is_closed(state: ContactState, (sent_ms, age_ms): (u64, u64), exceptions: Val
     let results = from_value(json!({"shop/till": result})).expect("results");
     let diagnostics = AgentDiagnostics {
         local_rules: Default::default(),
+        inventory: None,
         version: String::new(),
         clock_ahead_ms: 0,
         age_ms,

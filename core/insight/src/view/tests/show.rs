@@ -159,6 +159,7 @@ impl ViewFixture {
         let agent = agents.find(|agent| agent.cluster.as_str() == cluster).expect("an agent");
         let examined = agent.examined.get_or_insert_with(|| AgentDiagnostics {
             local_rules: Default::default(),
+            inventory: None,
             direct_access: Default::default(),
             version: "0.1.0".into(),
             clock_ahead_ms: 0,

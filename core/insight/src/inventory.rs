@@ -1,0 +1,136 @@
+//! The lists of Gateways and certificates, from the agents' inventories.
+
+use rialto_control::liveness::LivenessReport;
+use rialto_types::id::{ClusterName, Timestamp};
+use rialto_types::inventory::{
+    CertificateKind, CertificateList, CertificateListItem, CertificateStatus, CertificateSummary,
+    ClusterInventory, EdgeStatus, GatewayList, GatewayListItem, GatewaySummary,
+};
+use rialto_types::resource::cluster::{ContactState, bridge_trust_domain, trust_domain};
+use rialto_types::validity::Validity;
+
+use crate::check::CaStatus;
+use crate::limits;
+use crate::visibility::Visibility;
+
+/// Lists the Gateways that the user may read, and those that the user's routes name. `liveness` is
+/// unrestricted.
+pub fn gateways(visibility: &Visibility, liveness: &LivenessReport) -> GatewayList {
+    let mut list = GatewayList { items: Vec::new(), warnings: Vec::new() };
+    for Reported { cluster, inventory, is_current } in
+        reported(visibility, liveness, &mut list.warnings)
+    {
+        if inventory.is_pending {
+            let text = "has not read its Gateways yet; see `rialto check`";
+            list.warnings.push(format!("the agent of {cluster} {text}"));
+        }
+        for gateway in &inventory.gateways {
+            let routes = inventory.routes.iter().filter(|route| {
+                route.gateway == gateway.name && visibility.reads_services_in(&route.namespace)
+            });
+            let mut routes: Vec<_> = routes.cloned().collect();
+            let mut gateway = match visibility.reads_services_in(&gateway.name.namespace) {
+                true => gateway.clone(),
+                false if routes.is_empty() => continue,
+                false => GatewaySummary { listeners: Vec::new(), problem: None, ..gateway.clone() },
+            };
+            if !is_current {
+                gateway.status = EdgeStatus::Unknown;
+                routes.iter_mut().for_each(|route| route.status = EdgeStatus::Unknown);
+            }
+            let edges = liveness.subscribers.iter().filter(|it| {
+                it.cluster == cluster
+                    && it.gateway.as_ref() == Some(&gateway.name)
+                    && it.contact.state == ContactState::Connected
+            });
+            let edges = u32::try_from(edges.count()).unwrap_or(u32::MAX);
+            list.items.push(GatewayListItem { cluster: cluster.clone(), gateway, edges, routes });
+        }
+    }
+    list
+}
+
+/// Lists `authorities`, and the reported certificates that the user may read. `liveness` is
+/// unrestricted.
+pub fn certificates(
+    visibility: &Visibility,
+    liveness: &LivenessReport,
+    authorities: &[CaStatus],
+    now: Timestamp,
+) -> CertificateList {
+    let mut list = CertificateList { items: Vec::new(), warnings: Vec::new() };
+    for CaStatus { cluster, not_before, not_after, .. } in authorities {
+        let name = cluster.as_ref().map_or_else(bridge_trust_domain, trust_domain).to_string();
+        let validity = Validity { not_before: *not_before, not_after: *not_after };
+        let certificate = CertificateSummary::new(CertificateKind::Ca, name, Some(validity));
+        let status = status_of(&certificate, now);
+        list.items.push(CertificateListItem { cluster: cluster.clone(), certificate, status });
+    }
+    for Reported { cluster, inventory, is_current } in
+        reported(visibility, liveness, &mut list.warnings)
+    {
+        let visible = inventory.certificates.iter().filter(|it| {
+            it.gateway.as_ref().is_none_or(|it| visibility.reads_services_in(&it.namespace))
+        });
+        list.items.extend(visible.map(|it| CertificateListItem {
+            cluster: Some(cluster.clone()),
+            certificate: it.clone(),
+            status: if is_current { status_of(it, now) } else { CertificateStatus::Unknown },
+        }));
+    }
+    list.items.sort_by_key(|it| (it.certificate.kind, it.certificate.not_after));
+    list
+}
+
+/// Uses the thresholds at which `rialto check` warns.
+fn status_of(certificate: &CertificateSummary, now: Timestamp) -> CertificateStatus {
+    let Some((from, until)) = certificate.not_before.zip(certificate.not_after) else {
+        return CertificateStatus::Unusable;
+    };
+    let margin = match certificate.kind {
+        CertificateKind::Ca => limits::CA_EXPIRY_WARNING,
+        CertificateKind::Listener | CertificateKind::Component => {
+            let last_part = from.age(until) / limits::EDGE_CERTIFICATE_WARNING_DIVISOR;
+            last_part.min(limits::EDGE_CERTIFICATE_WARNING_TIME)
+        }
+    };
+    if now < from {
+        CertificateStatus::NotYetValid
+    } else if now > until {
+        CertificateStatus::Expired
+    } else if now.age(until) < margin {
+        CertificateStatus::Expiring
+    } else {
+        CertificateStatus::Valid
+    }
+}
+
+struct Reported<'a> {
+    cluster: ClusterName,
+    inventory: &'a ClusterInventory,
+    /// Whether the agent is connected.
+    is_current: bool,
+}
+
+/// The inventories of the clusters that the user sees, with a warning for each gap.
+fn reported<'a>(
+    visibility: &Visibility,
+    liveness: &'a LivenessReport,
+    warnings: &mut Vec<String>,
+) -> Vec<Reported<'a>> {
+    let mut all = Vec::new();
+    for cluster in visibility.state().clusters().map(|it| it.name.clone()) {
+        let is_current = liveness.agent_contact(&cluster).state == ContactState::Connected;
+        let inventory = liveness.agent_diagnostics(&cluster).and_then(|it| it.inventory.as_deref());
+        let gap = match inventory {
+            None if is_current => Some("has sent no list; is it of an earlier release?"),
+            None => Some("is not connected, so its cluster is missing"),
+            Some(_) if !is_current => Some("is not connected; this is its last report"),
+            Some(it) if it.is_truncated => Some("has more than it can report, so some are missing"),
+            Some(_) => None,
+        };
+        warnings.extend(gap.map(|gap| format!("the agent of {cluster} {gap}")));
+        all.extend(inventory.map(|inventory| Reported { cluster, inventory, is_current }));
+    }
+    all
+}
