@@ -123,6 +123,8 @@ pub(crate) const MEMBER_RPC_TIMEOUT: Duration = Duration::from_secs(1);
 pub(crate) const UPGRADE_STORED_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time for a gateway to respond to `explain` before the next gateway is tried.
 pub(crate) const EXPLAIN_TIMEOUT: Duration = Duration::from_secs(1);
+/// Clusters that are asked for their endpoints at once; each response may have half a megabyte.
+pub(crate) const ENDPOINT_REQUESTS_MAX: usize = 64;
 /// Time for a node to relay an `explain` request; enough to try two gateways.
 pub(crate) const EXPLAIN_RELAY_TIMEOUT: Duration = Duration::from_secs(2);
 /// Edges of one Gateway that are asked to `explain`; each may take the two timeouts above.

@@ -27,7 +27,7 @@ use rialto_types::edge::{EdgeExplainRequest, EdgeExplanation, EdgeTable};
 use rialto_types::error::{Code, Problem};
 use rialto_types::finding::Finding;
 use rialto_types::id::{ClusterName, Role, TrustDomain};
-use rialto_types::inventory::CertificateSummary;
+use rialto_types::inventory::{CertificateSummary, EndpointList, EndpointsRequest};
 use rialto_types::local::LocalTable;
 use rialto_types::quota::{Demands, QuotaShares};
 use rialto_types::resource::cluster::{bridge_trust_domain, trust_domain};
@@ -325,6 +325,11 @@ impl ConfigHandler for GatewayControl {
     async fn explain(&self, request: ExplainRequest) -> Result<Explanation, Problem> {
         let explained = self.workers.request_first(move |worker| worker.explain(&request)).await;
         explained.map_err(|error| Problem::new(Code::Internal, error.to_string()))
+    }
+
+    async fn endpoints(&self, request: EndpointsRequest) -> Result<EndpointList, Problem> {
+        let listed = self.workers.request_first(move |worker| worker.endpoints(&request)).await;
+        listed.map_err(|error| Problem::new(Code::Internal, error.to_string()))
     }
 
     async fn explain_edge(&self, request: EdgeExplainRequest) -> Result<EdgeExplanation, Problem> {

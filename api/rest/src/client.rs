@@ -29,7 +29,7 @@ use rialto_types::duration;
 use rialto_types::edge::EdgeExplainRequest;
 use rialto_types::error::Problem;
 use rialto_types::id::{ClusterName, InstanceId, Namespace, Revision, ServiceName};
-use rialto_types::inventory::{CertificateList, GatewayList};
+use rialto_types::inventory::{CertificateList, EndpointList, EndpointsQuery, GatewayList};
 use rialto_types::object::{Document, Key, Kind, Resource};
 use rialto_types::resource::cluster::{JoinTokenIssued, JoinTokenRequest};
 use rialto_types::resource::rollout::{RolloutControl, RolloutRequest};
@@ -331,6 +331,13 @@ impl RestClient {
 
     pub async fn gateways(&self) -> ClientResult<GatewayList> {
         self.read("/api/v1/gateways", &[]).await
+    }
+
+    pub async fn endpoints(&self, query: &EndpointsQuery) -> ClientResult<EndpointList> {
+        let namespace = query.namespace.iter().map(|it| ("namespace", it.to_string()));
+        let name = query.name.iter().map(|it| ("name", it.to_string()));
+        let query: Vec<_> = namespace.chain(name).collect();
+        self.read("/api/v1/endpoints", &query).await
     }
 
     pub async fn certificates(&self) -> ClientResult<CertificateList> {

@@ -1,10 +1,16 @@
-//! What `rialto get` lists although the control plane does not store it: a cluster's Gateways with
-//! their routes, and certificates. Agents report it with their diagnostics.
+//! What `rialto get` lists although the control plane does not store it: Gateways with their
+//! routes and certificates, which agents report, and endpoints, for which it asks a gateway.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::id::{ClusterName, GatewayName, Namespace, Timestamp};
+use crate::id::{
+    ClusterName, GatewayName, Namespace, ResourceName, ServiceName, Timestamp, ZoneName,
+};
+use crate::labels::Labels;
 use crate::limits;
 use crate::validity::Validity;
 
@@ -173,5 +179,63 @@ pub enum CertificateStatus {
     Expired,
     NotYetValid,
     Unusable,
+    Unknown,
+}
+
+/// Which endpoints to list.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct EndpointsQuery {
+    /// Only those of services in this namespace.
+    pub namespace: Option<Namespace>,
+    /// Only those of services or subsets with this name.
+    pub name: Option<ResourceName>,
+}
+
+/// What the control plane asks one gateway of each cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct EndpointsRequest {
+    /// `None` means all.
+    pub namespaces: Option<BTreeSet<Namespace>>,
+    pub name: Option<ResourceName>,
+}
+
+/// Endpoints, as one gateway of each cluster sees them now.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct EndpointList {
+    pub items: Vec<EndpointSummary>,
+    /// Why the list may be incomplete or out of date.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+}
+
+/// One instance of a service.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct EndpointSummary {
+    pub cluster: ClusterName,
+    pub service: ServiceName,
+    pub address: IpAddr,
+    /// The ports at which it listens, such as `8080` or `53/UDP`.
+    pub ports: Vec<String>,
+    pub status: EndpointStatus,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub zone: Option<ZoneName>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hostname: Option<ResourceName>,
+    #[serde(default, skip_serializing_if = "Labels::is_empty")]
+    pub labels: Labels,
+}
+
+/// `Unhealthy`: it fails its health check or is not ready. `Ejected`: by outlier detection.
+/// `Unchecked`: no health check has a result. `Unknown`: the cluster's agent is not connected.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum EndpointStatus {
+    Healthy,
+    Unhealthy,
+    Ejected,
+    Unchecked,
     Unknown,
 }

@@ -39,6 +39,11 @@ impl Labels {
         self.0.is_empty()
     }
 
+    pub fn to_map(&self) -> BTreeMap<String, String> {
+        let pairs = self.0.split(',').filter_map(|pair| pair.split_once('='));
+        pairs.map(|(key, value)| (key.into(), value.into())).collect()
+    }
+
     /// Whether `labels` has all of these.
     pub fn selects(&self, labels: &Self) -> bool {
         self.0.split_terminator(',').all(|wanted| labels.0.split(',').any(|it| it == wanted))

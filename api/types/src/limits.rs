@@ -270,6 +270,10 @@ pub const LOCAL_RULES_TOTAL_BYTES_MAX: usize = 512 * 1024;
 pub const INVENTORY_BYTES_MAX: usize = 64 * 1024;
 /// Those of all agents of one control plane node, which share a gRPC message with their health.
 pub const INVENTORY_TOTAL_BYTES_MAX: usize = 512 * 1024;
+/// Endpoints that one gateway lists: with 300 bytes each, a small part of a gRPC message.
+pub const ENDPOINTS_LISTED_MAX: usize = 2_000;
+/// Those of all clusters in one response.
+pub const ENDPOINTS_LISTED_TOTAL_MAX: usize = 20_000;
 /// Certificates that one component reports: its own, and one for each of 255 host names.
 pub const COMPONENT_CERTIFICATES_MAX: usize = 256;
 /// An edge warns this long before a certificate expires, but only in the last sixth of its

@@ -27,7 +27,7 @@ use rialto_types::api::{ExplainRequest, Explanation};
 use rialto_types::edge::{EdgeExplainRequest, EdgeExplanation, EdgeTable};
 use rialto_types::error::{Code, Problem};
 use rialto_types::finding::Finding;
-use rialto_types::inventory::CertificateSummary;
+use rialto_types::inventory::{CertificateSummary, EndpointList, EndpointsRequest};
 use rialto_types::local::LocalTable;
 use rialto_types::snapshot::Snapshot;
 use rialto_types::{quota, traffic};
@@ -70,6 +70,11 @@ pub trait ConfigHandler: Send + Sync + 'static {
     /// Explains a hypothetical request from outside. Only an edge can.
     async fn explain_edge(&self, _request: EdgeExplainRequest) -> Result<EdgeExplanation, Problem> {
         Err(Problem::new(Code::NotFound, "this component is not an edge"))
+    }
+
+    /// Lists the cluster's endpoints with this component's view of their health.
+    async fn endpoints(&self, _request: EndpointsRequest) -> Result<EndpointList, Problem> {
+        Err(Problem::new(Code::NotFound, "this component is not a gateway"))
     }
 
     /// Starts or renews a tap, and returns its calls since the previous poll.

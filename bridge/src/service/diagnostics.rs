@@ -1,6 +1,7 @@
 //! The REST backend that reports on the federation: status, checks, convergence, explain and
 //! traffic. It also runs the checks periodically, for the web UI and metrics.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -26,7 +27,9 @@ use rialto_types::edge::{EdgeExplainRequest, EdgeExplanation};
 use rialto_types::error::{Code, Problem};
 use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::id::{ClusterName, InstanceId, Revision, ServiceName};
-use rialto_types::inventory::{CertificateList, GatewayList};
+use rialto_types::inventory::{
+    CertificateList, EndpointList, EndpointsQuery, EndpointsRequest, GatewayList,
+};
 use rialto_types::object::{Kind, Permission, RoleKind};
 use rialto_types::rbac::{Location, UserInfo, Verb};
 use rialto_types::resource::cluster::ContactState;
@@ -72,6 +75,30 @@ impl StatusApi for DiagnosticsService {
         let LivenessReports { merged, warnings, .. } = self.node.gather_liveness().await;
         let mut list = inventory::gateways(&self.node.visibility(user), &merged);
         list.warnings.extend(warnings);
+        list
+    }
+
+    async fn endpoints(&self, user: &UserInfo, query: EndpointsQuery) -> EndpointList {
+        let LivenessReports { merged, warnings, .. } = self.node.gather_liveness().await;
+        let visibility = self.node.visibility(user);
+        let visible = || visibility.namespaces().cloned();
+        let namespaces = query.namespace.map(|it| BTreeSet::from([it])).or_else(visible);
+        let request = EndpointsRequest { namespaces, name: query.name };
+        let clusters: Vec<ClusterName> =
+            visibility.state().clusters().map(|it| it.name.clone()).collect();
+        let mut list = EndpointList { items: Vec::new(), warnings };
+        for batch in clusters.chunks(limits::ENDPOINT_REQUESTS_MAX) {
+            let mut requests = Vec::new();
+            for cluster in batch {
+                requests.push(self.ask_gateway(cluster, None, &request));
+            }
+            let responses = futures::future::join_all(requests).await;
+            for (cluster, response) in batch.iter().zip(responses) {
+                let response = response.as_ref().map(parse_answer::<EndpointList>);
+                inventory::add_endpoints((&visibility, &merged), cluster, response, &mut list);
+            }
+        }
+        list.items.sort_by(|one, other| one.service.cmp(&other.service));
         list
     }
 

@@ -1,10 +1,12 @@
-//! The lists of Gateways and certificates, from the agents' inventories.
+//! The lists of Gateways, certificates and endpoints that a user may see.
 
 use rialto_control::liveness::LivenessReport;
+use rialto_types::error::Problem;
 use rialto_types::id::{ClusterName, Timestamp};
 use rialto_types::inventory::{
     CertificateKind, CertificateList, CertificateListItem, CertificateStatus, CertificateSummary,
-    ClusterInventory, EdgeStatus, GatewayList, GatewayListItem, GatewaySummary,
+    ClusterInventory, EdgeStatus, EndpointList, EndpointStatus, GatewayList, GatewayListItem,
+    GatewaySummary,
 };
 use rialto_types::resource::cluster::{ContactState, bridge_trust_domain, trust_domain};
 use rialto_types::validity::Validity;
@@ -80,6 +82,40 @@ pub fn certificates(
     }
     list.items.sort_by_key(|it| (it.certificate.kind, it.certificate.not_after));
     list
+}
+
+/// Adds the response of a cluster's gateway, if one responded, to `list`.
+pub fn add_endpoints(
+    (visibility, liveness): (&Visibility, &LivenessReport),
+    cluster: &ClusterName,
+    response: Option<Result<EndpointList, Problem>>,
+    list: &mut EndpointList,
+) {
+    let EndpointList { mut items, warnings } = match response {
+        Some(Ok(listed)) => listed,
+        Some(Err(_)) => {
+            let text = "cannot list endpoints; is it of an earlier release?";
+            return list.warnings.push(format!("the gateway of {cluster} {text}"));
+        }
+        None => {
+            let text = "responds, so its endpoints are missing";
+            return list.warnings.push(format!("no gateway of {cluster} {text}"));
+        }
+    };
+    list.warnings.extend(warnings.into_iter().take(1));
+    // A gateway speaks only for its own cluster.
+    items
+        .retain(|it| it.cluster == *cluster && visibility.reads_services_in(&it.service.namespace));
+    if !items.is_empty() && liveness.agent_contact(cluster).state != ContactState::Connected {
+        items.iter_mut().for_each(|endpoint| endpoint.status = EndpointStatus::Unknown);
+        let text = "is not connected; these are its last known endpoints";
+        list.warnings.push(format!("the agent of {cluster} {text}"));
+    }
+    let room = limits::ENDPOINTS_LISTED_TOTAL_MAX.saturating_sub(list.items.len());
+    if items.len() > room {
+        list.warnings.push(format!("the list has no room for all of {cluster}; name a service"));
+    }
+    list.items.extend(items.into_iter().take(room));
 }
 
 /// Uses the thresholds at which `rialto check` warns.

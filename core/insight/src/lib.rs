@@ -7,7 +7,7 @@
 //!  state, change or outage, health, metrics ---> plan (where traffic would go)
 //!  state, question ---> access_review (who may do or call what, and why)
 //!  gateways' calls, liveness, user ---> tap (what a watcher sees, and what is missing)
-//!  agents' reports ---> inventory (Gateways and certificates)
+//!  agents' reports ---> inventory (Gateways, certificates and endpoints)
 //!  observed calls ---> suggest (an AccessPolicy that allows them)
 //! ```
 

@@ -21,6 +21,7 @@
 
 pub mod check;
 mod dead_ports;
+mod endpoints;
 mod outlier;
 mod outliers;
 mod peer;

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use rialto_routing::explain;
 use rialto_routing::health::{Health, HealthEvent};
 use rialto_types::api::{ExplainRequest, ExplainStep, Explanation};
+use rialto_types::inventory::{EndpointList, EndpointsRequest};
 use rialto_wire::identity;
 
 use super::Worker;
@@ -51,6 +52,12 @@ impl Worker {
         }
         self.complete_explanation(&mut explanation);
         explanation
+    }
+
+    pub(crate) fn endpoints(&self, request: &EndpointsRequest) -> EndpointList {
+        let Tables { snapshot, local, .. } = self.shared.tables.with(Tables::clone);
+        let health = self.shared.health.state.borrow();
+        health.list_endpoints((&*snapshot, &*local), request, std::time::Instant::now())
     }
 
     /// Adds what `core` does not know: the tunnels' transports and this gateway's id.

@@ -24,7 +24,7 @@ use rialto_types::api::{
     UnshiftRequest, UnshiftResult, WriteResponse,
 };
 use rialto_types::edge::EdgeExplainRequest;
-use rialto_types::inventory::{CertificateList, GatewayList};
+use rialto_types::inventory::{CertificateList, EndpointList, EndpointsQuery, GatewayList};
 use rialto_types::object::{Kind, RoleKind};
 use rialto_types::rbac::Verb::{Delete, Operate, Read, Write};
 use rialto_types::resource::cluster::{JoinTokenIssued, JoinTokenRequest};
@@ -231,6 +231,11 @@ fn status_routes(routes: &mut ApiRoutes) {
         .summary("Lists the Gateways of all clusters, with the statuses of their routes.")
         .response::<GatewayList>(200);
     routes.add(status::gateways, Anywhere.needs(Read, Kind::Service), operation);
+    let operation = read_op("/api/v1/endpoints", "listEndpoints")
+        .summary("Lists the endpoints of services, as a gateway of each cluster sees them now.")
+        .query::<EndpointsQuery>()
+        .response::<EndpointList>(200);
+    routes.add(status::endpoints, Anywhere.needs(Read, Kind::Service), operation);
     let operation = read_op("/api/v1/certificates", "listCertificates")
         .summary("Lists the certificates of CAs, listeners and components, with their expiry.")
         .response::<CertificateList>(200);

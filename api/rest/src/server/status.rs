@@ -10,7 +10,7 @@ use rialto_types::api::check::CheckReport;
 use rialto_types::api::{Convergence, ExplainRequest, Explanation, FederationStatus};
 use rialto_types::edge::EdgeExplainRequest;
 use rialto_types::id::Revision;
-use rialto_types::inventory::{CertificateList, GatewayList};
+use rialto_types::inventory::{CertificateList, EndpointList, EndpointsQuery, GatewayList};
 use rialto_types::rbac::UserInfo;
 use rialto_types::traffic::{TrafficHistory, TrafficHistoryQuery, TrafficQuery, TrafficSummary};
 
@@ -27,6 +27,9 @@ pub trait StatusApi: Debug + Send + Sync {
 
     /// The CAs, and the certificates that the agents report.
     async fn certificates(&self, user: &UserInfo) -> CertificateList;
+
+    /// Asks a gateway of each cluster, because the control plane does not have endpoints.
+    async fn endpoints(&self, user: &UserInfo, query: EndpointsQuery) -> EndpointList;
 
     /// Runs the checks now.
     async fn check(&self, user: &UserInfo) -> ApiResult<CheckReport>;
@@ -78,6 +81,14 @@ pub(super) async fn certificates(
     _: StrictQuery<NoQuery>,
 ) -> Json<CertificateList> {
     Json(api.certificates(&caller.user).await)
+}
+
+pub(super) async fn endpoints(
+    api: Backend,
+    caller: Principal,
+    StrictQuery(query): StrictQuery<EndpointsQuery>,
+) -> Json<EndpointList> {
+    Json(api.endpoints(&caller.user, query).await)
 }
 
 pub(super) async fn check(

@@ -312,9 +312,11 @@ impl SnapshotSession<'_> {
         let sender = sender.clone();
         tokio::spawn(async move {
             let ExplainQuestion { id, request } = question;
-            // Both kinds of request reject the other's required fields.
+            // Each kind of request rejects the fields of the others.
             let answer = if let Ok(request) = serde_json::from_slice(&request) {
                 explain_answer(id, &receiver.explain_edge(request).await)
+            } else if let Ok(request) = serde_json::from_slice(&request) {
+                explain_answer(id, &receiver.endpoints(request).await)
             } else {
                 let result = match serde_json::from_slice(&request) {
                     Ok(request) => receiver.explain(request).await,
