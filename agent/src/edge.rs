@@ -24,6 +24,7 @@ pub(crate) mod backend_tls;
 pub(crate) mod files;
 pub(crate) mod findings;
 
+pub use files::directory_errors;
 pub use findings::ConnectedEdges;
 
 /// The table of each Gateway. It is `None` for a Gateway that was rejected ever since the agent

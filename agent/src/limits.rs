@@ -44,8 +44,6 @@ pub(crate) const CHECK_HEADER_BYTES_MAX: usize = 16 * 1024;
 
 /// YAML files in the directory of Gateways and routes; each costs one `stat` a second.
 pub(crate) const EDGE_FILES_MAX: usize = 4_096;
-/// The nesting of such a file. A backend's header filter is at depth 12.
-pub(crate) const EDGE_FILE_DEPTH_MAX: usize = 32;
 /// Findings about one namespace's Gateways and routes, so that they hide no other team's.
 pub(crate) const EDGE_FINDINGS_MAX: usize = 16;
 /// The same for all namespaces, which keeps the agent's diagnostics within one message.

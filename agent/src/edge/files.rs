@@ -9,12 +9,11 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use rialto_files::edge::{FileObject, FileObjects, to_inputs};
 use rialto_routing::edge::{self, CaBundles, EdgeCompilation, EdgeInputs, PortsByService};
 use rialto_types::edge::RouteKey;
-use rialto_types::error::Chain;
 use rialto_types::finding::{Finding, FindingLevel, FindingOwner};
 use rialto_wire::identity;
-use rialto_wire::identity::foreign::clean_bundle;
 use tokio::sync::watch;
 
 use super::findings::{publish_findings, status_findings};
@@ -27,10 +26,8 @@ use crate::provider::static_file::FileWatch;
 
 mod ages;
 pub(crate) mod backend_tls;
-mod document;
 
 use ages::RouteAges;
-use document::{FileObject, FileObjects};
 
 #[derive(Debug)]
 pub(crate) struct EdgeFiles {
@@ -120,9 +117,12 @@ impl Directory {
             let file = self.files.entry(path.clone()).or_default();
             let Some(text) = file.watch.read_if_changed(&path) else { continue };
             let parsed = text.map_err(|error| error.to_string()).and_then(|text| {
-                document::parse(&text)
-                    .and_then(|objects| document::replace(&file.objects, objects))
-                    .map_err(|it| format!("{}: {}", path.display(), Chain(&it)))
+                let objects = rialto_files::edge::parse(&text);
+                let objects = objects.map_err(|errors| errors[0].in_file(path.display()))?;
+                match broken_policy(&file.objects, &objects) {
+                    Some(error) => Err(format!("{}: {error}", path.display())),
+                    None => Ok(objects),
+                }
             });
             is_changed |= parsed.is_ok() || parsed.as_ref().err() != file.error.as_ref();
             match parsed {
@@ -138,12 +138,8 @@ impl Directory {
     }
 
     fn bundles(&self) -> CaBundles {
-        let bundle = |object: &FileObject| {
-            let FileObject::ConfigMap(name, data) = object else { return None };
-            Some((name.clone(), clean_bundle(data.get("ca.crt")?)?))
-        };
         // The earliest file wins.
-        Arc::new(self.objects().rev().filter_map(bundle).collect())
+        Arc::new(self.objects().rev().filter_map(FileObject::bundle).collect())
     }
 
     fn errors(&self) -> impl Iterator<Item = &String> {
@@ -152,45 +148,43 @@ impl Directory {
 
     /// The inputs of compilation, and the objects that are left out.
     fn inputs(&self, services: PortsByService, certificates: &Path) -> (EdgeInputs, Vec<String>) {
-        let mut inputs = EdgeInputs { services, ..EdgeInputs::default() };
         let mut seen = BTreeSet::new();
-        let mut skipped = Vec::new();
+        let (mut used, mut skipped) = (Vec::new(), Vec::new());
         for (path, file) in &self.files {
             for (title, object) in &file.objects {
                 if !seen.insert(title) {
                     skipped.push(format!("{}: {title} is in an earlier file", path.display()));
-                    continue;
-                }
-                match object.clone() {
-                    FileObject::Gateway(gateway) => {
-                        inputs.gateways.push(Arc::unwrap_or_clone(gateway))
-                    }
-                    FileObject::ListenerSet(set) => inputs.listener_sets.push((*set).clone()),
-                    FileObject::Route(route) => inputs.routes.push(route),
-                    FileObject::Grant(grant) => inputs.grants.push(grant),
-                    FileObject::TlsPolicy(_) => {
-                        let place = "belongs in the agent's `backendTls.objects`";
-                        skipped.push(format!("{}: {title} {place}", path.display()));
-                    }
-                    FileObject::Namespace(name, labels) => {
-                        inputs.namespaces.insert(name, labels);
-                    }
-                    FileObject::ConfigMap(name, data) => {
-                        inputs.config_maps.insert(name, data);
-                    }
+                } else if matches!(object, FileObject::TlsPolicy(_)) {
+                    let place = "belongs in the agent's `backendTls.objects`";
+                    skipped.push(format!("{}: {title} {place}", path.display()));
+                } else {
+                    used.push(object);
                 }
             }
         }
         // The files may be on another machine, so only the edge checks them.
-        let secrets =
-            inputs.gateways.iter().flat_map(|it| edge::permitted_secrets(it, &inputs.grants));
-        let of_sets = inputs.gateways.iter().flat_map(|it| edge::listener_set_secrets(it, &inputs));
-        let secrets = secrets
-            .chain(of_sets)
-            .map(|name| (name.clone(), certificate_files(certificates, &name)));
-        let secrets = secrets.collect();
-        (EdgeInputs { secrets, bundles: self.bundles(), ..inputs }, skipped)
+        let inputs = to_inputs(used, |secret| certificate_files(certificates, secret));
+        (EdgeInputs { services, ..inputs }, skipped)
     }
+}
+
+/// Why an agent that starts now would not use the directory, for `--check`.
+pub fn directory_errors(path: &Path) -> Vec<String> {
+    let mut directory = Directory::default();
+    directory.poll(path);
+    directory.errors().cloned().collect()
+}
+
+/// An invalid policy does not replace a valid one. A new one fails its targets' calls.
+fn broken_policy(before: &FileObjects, after: &FileObjects) -> Option<String> {
+    after.iter().find_map(|(title, object)| {
+        let (FileObject::TlsPolicy(old), FileObject::TlsPolicy(new)) = (before.get(title)?, object)
+        else {
+            return None;
+        };
+        let error = new.validation.as_ref().err().filter(|_| old.validation.is_ok())?;
+        Some(format!("{title}: {error}"))
+    })
 }
 
 /// The directory's `*.yaml` and `*.yml` files, without hidden ones, which editors leave behind.

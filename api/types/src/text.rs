@@ -44,16 +44,6 @@ fn decode_utf8(bytes: Vec<u8>) -> Result<String, EncodingError> {
     }
 }
 
-/// The first line that is indented with a no-break space, as text copied from a web page can be.
-/// YAML treats that as content and reports a misleading error.
-pub fn find_nbsp_indent(text: &str) -> Option<usize> {
-    let is_odd = |line: &str| {
-        let indent = line.chars().take_while(|letter| letter.is_whitespace());
-        indent.into_iter().any(|letter| letter == '\u{a0}')
-    };
-    text.lines().position(is_odd).map(|at| at + 1)
-}
-
 /// Joins the first `shown_max` items and counts the rest. The replicated state stores such lists,
 /// so the wording must not change.
 pub fn abbreviate<T: ToString>(items: &[T], shown_max: usize) -> String {

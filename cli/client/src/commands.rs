@@ -29,6 +29,7 @@ mod plan;
 mod revert;
 mod rollout;
 mod rotate;
+mod selector;
 mod shift;
 mod status;
 mod suggest;
@@ -41,6 +42,7 @@ mod ui;
 mod uninstall;
 mod unshift;
 mod upgrade;
+mod validate;
 mod who_can_call;
 
 use connect::ConnectionOptions;
@@ -58,6 +60,7 @@ pub enum ClientCommand {
     Describe(describe::Arguments),
     Apply(apply::Arguments),
     Delete(delete::Arguments),
+    Validate(validate::Arguments),
     Plan(plan::PlanArguments),
     Rehearse(plan::RehearseArguments),
     Status(status::Arguments),
@@ -156,6 +159,7 @@ async fn dispatch(subcommand: ClientCommand, binary: &Binary) -> Result<Exit, Cl
         ClientCommand::Describe(arguments) => describe::run(arguments).await,
         ClientCommand::Apply(arguments) => apply::run(arguments).await,
         ClientCommand::Delete(arguments) => delete::run(arguments).await,
+        ClientCommand::Validate(arguments) => validate::run(arguments),
         ClientCommand::Plan(arguments) => plan::plan(arguments).await,
         ClientCommand::Rehearse(arguments) => plan::rehearse(arguments).await,
         ClientCommand::Status(arguments) => status::run(arguments).await,

@@ -6,10 +6,10 @@ pub(crate) use rialto_types::limits::*;
 
 // command line
 
-/// Levels of nesting in one YAML file: no resource has a quarter of them.
-pub(crate) const YAML_DEPTH_MAX: usize = 64;
-/// Nodes that the aliases of one YAML file may expand to: as many as in a large file of objects.
-pub(crate) const ALIAS_EVENTS_MAX: usize = 100_000;
+/// Bytes of one input file: `get all -o yaml` of 50,000 objects.
+pub(crate) const INPUT_FILE_BYTES_MAX: u64 = 64 * 1024 * 1024;
+/// Files and directories that one command reads: one for each of those objects, twice over.
+pub(crate) const INPUT_FILES_MAX: usize = 100_000;
 /// Bytes of one line of an audit log: a revert of 50,000 objects. It limits the memory for a file
 /// that is no log.
 pub(crate) const AUDIT_LINE_BYTES_MAX: u64 = 16 * 1024 * 1024;

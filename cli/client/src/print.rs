@@ -99,7 +99,7 @@ impl Printer {
 
     /// Writes data to stdout. A closed pipe (`| head`) ends the command successfully.
     pub(crate) fn write(&self, text: &str) -> Result<(), CliError> {
-        let text = escape::for_terminal(text, self.format);
+        let text = escape::for_terminal(text);
         let mut stdout = io::stdout().lock();
         match stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush()) {
             Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Err(CliError::broken_pipe()),
@@ -145,7 +145,7 @@ pub fn text(text: &str) -> Result<(), CliError> {
 
 /// Prints a message to stderr, ignoring write errors.
 pub fn note(text: &str) {
-    let _ = writeln!(io::stderr().lock(), "{}", escape::for_terminal(text, OutputFormat::Table));
+    let _ = writeln!(io::stderr().lock(), "{}", escape::for_terminal(text));
 }
 
 pub fn warnings(warnings: impl IntoIterator<Item = impl Display>) {
@@ -166,7 +166,7 @@ pub fn finish(outcome: Result<(), CliError>) -> ExitCode {
 /// Prints a line that the next one overwrites. Only for terminals.
 pub(crate) fn progress(text: &str) {
     let mut stderr = io::stderr().lock();
-    let _ = write!(stderr, "\r\x1b[K{}", escape::for_terminal(text, OutputFormat::Table));
+    let _ = write!(stderr, "\r\x1b[K{}", escape::for_terminal(text));
     let _ = stderr.flush();
 }
 
@@ -184,8 +184,16 @@ pub(crate) fn json(value: &impl Serialize) -> String {
 }
 
 pub(crate) fn yaml(value: &impl Serialize) -> Result<String, CliError> {
-    serde_saphyr::to_string(value)
-        .map_err(|error| CliError::failed(format!("cannot write YAML: {error}")))
+    let text = serde_saphyr::to_string(value)
+        .map_err(|error| CliError::failed(format!("cannot write YAML: {error}")))?;
+    // The writer does not quote a string for every character that must be escaped, and an escape
+    // outside quotes changes the value. JSON is YAML in which all strings are quoted.
+    Ok(if text.contains(escape::is_unsafe) { json(value) } else { text })
+}
+
+/// The items as the documents of one stream, so that `apply -f -` takes them.
+pub(crate) fn yaml_stream(items: &[impl Serialize]) -> Result<String, CliError> {
+    Ok(items.iter().map(yaml).collect::<Result<Vec<_>, _>>()?.join("---\n"))
 }
 
 #[cfg(test)]

@@ -52,7 +52,7 @@ pub(crate) struct Arguments {
 
 #[derive(Debug, Clone, clap::Args)]
 struct StartOptions {
-    /// Validate the configuration and its registry file, without starting
+    /// Validate the configuration and the files it names, without starting
     #[arg(long)]
     check: bool,
     /// What to log: a level, or directives such as `info,rialto_gateway=debug`

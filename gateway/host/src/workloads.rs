@@ -6,6 +6,7 @@ use std::path::Path;
 
 use anyhow::{Context as _, bail, ensure};
 use nix::unistd::User;
+use rialto_files::Booleans;
 use rialto_types::fleet::HostService;
 use rialto_types::id::{AccountName, Namespace, PortName, ResourceName, ServiceName};
 use rialto_types::labels::Labels;
@@ -75,8 +76,7 @@ impl Workloads {
     }
 
     fn parse(text: &str) -> anyhow::Result<Self> {
-        let options = serde_saphyr::options! { with_snippet: false };
-        let file: Option<WorkloadsFile> = serde_saphyr::from_str_with_options(text, options)?;
+        let file: Option<WorkloadsFile> = rialto_files::deserialize(text, Booleans::Lenient)?;
         // An editor empties a file before it writes it.
         let file = file.context("it is empty; write `services: []` to have none")?;
         let mut workloads = Self::default();

@@ -33,7 +33,7 @@ const GATEWAY_PARTS: &[&str] = &[
     "gateway/relay",
     "gateway/rpc",
 ];
-const APIS: &[&str] = &["api/wire", "api/rest"];
+const APIS: &[&str] = &["api/wire", "api/rest", "api/files"];
 
 /// Each package's directory, the packages other than `api/types` that it may reach through normal
 /// dependencies, and the libraries that it must not reach. A library's name also covers all that
@@ -46,7 +46,8 @@ const PACKAGES: &[(&str, &[Names], Names)] = &[
     ("core/operations", &[&["core/transport", "core/routing", "core/control"]], WORLD),
     ("core/insight", &[CORE], WORLD),
     ("api/wire", &[], &["raft", "quinn", "hickory", "kube"]),
-    ("api/rest", &[APIS], &["raft", "quinn", "hickory", "kube"]),
+    ("api/rest", &[&["api/wire"]], &["raft", "quinn", "hickory", "kube"]),
+    ("api/files", &[DATA_PLANE], &["raft", "quinn", "hickory", "kube"]),
     ("gateway/io", &[&["core/transport"]], &["tonic", "axum", "hyper"]),
     ("gateway/http", &[&["core/transport", "core/routing", "gateway/io"]], &["h2", "hyper"]),
     (
@@ -78,17 +79,24 @@ const PACKAGES: &[(&str, &[Names], Names)] = &[
     ),
     (
         "gateway/host",
-        &[DATA_PLANE, &["gateway/io", "gateway/tunnel", "gateway/relay", "dns", "dns/xds"]],
+        &[
+            DATA_PLANE,
+            &["gateway/io", "gateway/tunnel", "gateway/relay", "dns", "dns/xds"],
+            &["api/files"],
+        ],
         &["raft", "kube"],
     ),
     ("gateway", &[DATA_PLANE, GATEWAY_PARTS], &["raft", "kube", "hickory"]),
     ("dns/xds", &[DATA_PLANE], &["raft", "quinn", "kube", "hickory"]),
     ("dns", &[DATA_PLANE, &["dns/xds"]], &["raft", "quinn", "kube"]),
     ("agent/apis", &[], &["tokio", "tonic", "hyper"]),
-    ("agent/discovery", &[&["api/wire"]], &["raft", "quinn", "kube"]),
+    ("agent/discovery", &[DATA_PLANE, &["api/files"]], &["raft", "quinn", "kube"]),
     (
         "agent",
-        &[DATA_PLANE, &["core/control", "core/operations", "agent/apis", "agent/discovery"]],
+        &[
+            DATA_PLANE,
+            &["core/control", "core/operations", "agent/apis", "agent/discovery", "api/files"],
+        ],
         &["raft", "quinn", "hickory-server"],
     ),
     ("bridge", &[CORE, APIS], &["kube", "quinn", "hickory"]),

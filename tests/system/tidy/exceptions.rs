@@ -50,16 +50,8 @@ pub(super) const GRPC: &[&str] = &[
 ];
 
 /// Files that read or write YAML, the user-facing format.
-pub(super) const YAML: &[&str] = &[
-    "gateway/host/src/workloads",
-    "agent/apis/src/openapi",
-    "agent/src/edge/files/document",
-    "agent/discovery/src/provider/static_file",
-    "agent/src/config",
-    "api/rest/src/diff",
-    "cli/",
-    "demo/src/",
-];
+pub(super) const YAML: &[&str] =
+    &["api/files/src/", "agent/apis/src/openapi", "api/rest/src/diff", "cli/", "demo/src/"];
 
 /// Where system calls are made.
 pub(super) const SYSTEM: &[&str] = &["gateway/", "agent/", "dns/src/listen", "cli/", "demo/src/"];

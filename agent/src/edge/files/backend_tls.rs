@@ -3,12 +3,12 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use rialto_files::edge::FileObject;
 use rialto_routing::edge::TlsPolicies;
 use rialto_types::finding::{Finding, FindingLevel};
 use tokio::sync::watch;
 
 use super::Directory;
-use super::document::FileObject;
 use crate::edge::backend_tls::TlsUpdate;
 use crate::events::send_if_changed;
 use crate::limits;

@@ -34,7 +34,8 @@ fn a_bad_file_keeps_its_last_valid_objects_and_a_deleted_one_does_not() {
         (ROUTE.replace("backendRefs", "backends"), "HTTPRoute shop/web: `spec.rules[0]"),
         (ROUTE.replace("HTTPRoute", "Ingress"), "`kind`: expected Gateway"),
         (format!("{ROUTE}---{ROUTE}"), "defined twice"),
-        ("kind: [".into(), "route.yml: "),
+        ("kind: [".into(), "route.yml:1:"),
+        ("[".repeat(99) + &"]".repeat(99), "nested more than"),
         (String::new(), "route.yml: "),
     ] {
         machine.write("route.yml", &bad);

@@ -21,8 +21,6 @@ fn invalid_text_is_reported_with_its_line() {
     let reported = decode(b"a: 1\nb: Zo\xeb\n".to_vec()).expect_err("Latin-1").to_string();
     assert_eq!(reported, "line 2 is not UTF-8 (byte 0xEB); save it as UTF-8");
     assert!(decode(b"\xff\xfea".to_vec()).is_err());
-    assert_eq!(find_nbsp_indent("a:\n \u{a0}b: 1\n"), Some(2));
-    assert_eq!(find_nbsp_indent("a: b\u{a0}c\n"), None);
 }
 
 #[test]

@@ -2,21 +2,25 @@
 
 use std::path::PathBuf;
 
-use rialto_rest::client::{RestClient, WriteOptions};
+use rialto_rest::client::{Error, RestClient, WriteOptions};
 use rialto_types::api::access_review::AccessGain;
-use rialto_types::api::{WriteOutcome, WriteResponse};
+use rialto_types::api::{Precondition, WriteOutcome, WriteResponse};
+use rialto_types::error::Code;
 use rialto_types::id::Namespace;
-use rialto_types::object::Key;
+use rialto_types::object::{Document, Key};
 use rialto_types::resource::statement::{Handover, STATED_KINDS};
 
+use super::ApiOptions;
 use super::converge::WaitOptions;
-use super::{ApiOptions, documents};
+use super::documents::{self, DirectoryOptions, InputFiles, LoadedResource};
 use crate::commands::diff;
 use crate::failure::{CliError, Exit};
 use crate::limits;
 use crate::print::{self, OutputFormat, Printer, Style};
 
+pub(super) mod prune;
 mod staged;
+mod stale;
 
 /// Create or update resources from files
 #[derive(Debug, clap::Args)]
@@ -25,7 +29,8 @@ Examples:
   rialto apply -f reviews.yaml --dry-run
   rialto apply -f reviews.yaml --wait --reason 'a tenth tries v3'
   rialto apply -f reviews.yaml --stages east,rest --guard 'errors<1%' --wait
-  rialto apply -f policies/ -f routes/")]
+  rialto apply -f policies/ -f routes/
+  rialto apply -R -f books/ --prune -l team=books --diff")]
 pub struct Arguments {
     /// The same as `--file`
     #[arg(value_name = "FILE|DIR|-", required_unless_present = "files")]
@@ -33,9 +38,19 @@ pub struct Arguments {
     /// A YAML or JSON file, a directory of them, or `-` for stdin; may be repeated
     #[arg(short, long = "file", value_name = "FILE|DIR|-")]
     files: Vec<PathBuf>,
-    /// The namespace of resources that do not set one
+    #[command(flatten)]
+    directories: DirectoryOptions,
+    /// The namespace of resources that do not set one; also limits `--prune` to it
     #[arg(short, long)]
     namespace: Option<Namespace>,
+    #[command(flatten)]
+    pruning: prune::PruneOptions,
+    /// Refuse an object that changed after the `resourceVersion` in its file, instead of warning
+    #[arg(long)]
+    fail_on_stale: bool,
+    /// Like `--dry-run`, but show only the differences, and exit with code 8 if there are any
+    #[arg(long)]
+    diff: bool,
     /// Also replace routes and policies that clusters have in Kubernetes; `delete --release` hands
     /// them back
     #[arg(long)]
@@ -68,18 +83,38 @@ impl ChangeOptions {
     }
 }
 
-pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
-    let paths = [arguments.files, arguments.named].concat();
-    let found = documents::read(&paths, arguments.namespace.as_ref())?;
+pub(super) async fn run(mut arguments: Arguments) -> Result<Exit, CliError> {
+    arguments.options.dry_run |= arguments.diff;
+    let paths = [&arguments.files[..], &arguments.named[..]].concat();
+    let files = InputFiles::find(&paths, arguments.directories)?;
+    let (found, scope) = arguments.pruning.read(&files, arguments.namespace.as_ref())?;
     let (client, printer) = arguments.api.client_and_printer()?;
     if arguments.staged.is_requested() {
         return staged::run((&client, &printer), &found, &arguments.staged, &arguments.options)
             .await;
     }
     staged::warn_about_annotations(&found);
-    let mut results = WriteBatch::default();
+    let leftovers = prune::find_leftovers(&client, scope).await?;
+    let mut results = put_all(&client, &found, &arguments, &printer).await?;
+    if results.failed.is_empty() {
+        let targets = leftovers.into_iter().filter_map(Deletion::of_listed).collect();
+        results.delete_all(&client, targets, &arguments.options.write_options(), &printer).await?;
+    } else if !leftovers.is_empty() {
+        print::warnings(["nothing is pruned, because an object was not applied"]);
+    }
+    results.finish(&client, &arguments.options, &printer).await
+}
+
+async fn put_all(
+    client: &RestClient,
+    found: &[LoadedResource],
+    arguments: &Arguments,
+    printer: &Printer,
+) -> Result<WriteBatch, CliError> {
+    let mut results = WriteBatch { is_diff: arguments.diff, ..WriteBatch::default() };
+    let dry_run = arguments.options.dry_run;
     let mut failed_protection = None;
-    for found in &found {
+    for found in found {
         let key = found.resource.key();
         let origin = &found.origin;
         if let Some((exit, failed)) =
@@ -92,10 +127,18 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
         let takes_over = arguments.take_over && STATED_KINDS.contains(&key.kind);
         let handover = takes_over.then_some(Handover::TakeOver);
         let options = WriteOptions { handover, ..arguments.options.write_options() };
-        match client.put_document(&key, &found.document(), &options).await {
-            Ok(written) => results.record(&printer, key, written, arguments.options.dry_run)?,
-            Err(error) => {
-                let failure = CliError::from(error);
+        let written = match arguments.fail_on_stale {
+            true => stale::put_unless_stale(client, found, options).await,
+            false => {
+                client.put_document(&key, &found.document(), &options).await.map_err(Into::into)
+            }
+        };
+        match written {
+            Ok(written) => {
+                print::warnings(stale::warning(found, &written, dry_run));
+                results.record(printer, key, written, dry_run)?;
+            }
+            Err(failure) => {
                 // Every other object would fail the same way, so report it once.
                 if matches!(failure.exit, Exit::Unreachable | Exit::Usage)
                     || is_unauthenticated(&failure)
@@ -110,11 +153,11 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
             }
         }
     }
-    results.finish(&client, &arguments.options, &printer).await
+    Ok(results)
 }
 
 fn is_unauthenticated(failure: &CliError) -> bool {
-    failure.text.starts_with(&rialto_types::error::Code::Unauthenticated.to_string())
+    failure.text.starts_with(&Code::Unauthenticated.to_string())
 }
 
 pub(crate) fn describe_gain(AccessGain { service, callers, requests, .. }: &AccessGain) -> String {
@@ -127,12 +170,28 @@ pub(crate) fn print_gains(gains: &[AccessGain]) {
     print::warnings((!rest.is_empty()).then(|| format!("{} more gains of access", rest.len())));
 }
 
+/// An object to delete.
+#[derive(Debug)]
+pub(crate) struct Deletion {
+    pub(crate) key: Key,
+    /// The object as it was selected. If it has changed since, it is kept.
+    pub(crate) listed: Option<Document>,
+}
+
+impl Deletion {
+    pub(crate) fn of_listed(object: Document) -> Option<Self> {
+        Some(Self { key: object.key()?, listed: Some(object) })
+    }
+}
+
 /// Collects and prints the results of a command that writes several objects.
 #[derive(Debug, Default)]
 pub(crate) struct WriteBatch {
     written: Vec<WriteResponse>,
     failed: Vec<Exit>,
     warning_count: usize,
+    /// Hides unchanged objects, and makes any other an exit code.
+    is_diff: bool,
 }
 
 impl WriteBatch {
@@ -147,6 +206,7 @@ impl WriteBatch {
         print::warnings(warnings.iter().map(|warning| format!("{key}: {warning}")));
         print_gains(&written.gains);
         match printer.format {
+            _ if self.is_diff && written.outcome == WriteOutcome::Unchanged => {}
             OutputFormat::Table | OutputFormat::Wide => {
                 printer.write(&render_outcome(&key, &written, dry_run, printer.style)?)?;
                 let verb = if dry_run { "would be" } else { "is" };
@@ -158,6 +218,68 @@ impl WriteBatch {
             OutputFormat::Json | OutputFormat::Yaml => {}
         }
         self.written.push(written);
+        Ok(())
+    }
+
+    /// Deletes the objects in order. A policy is kept if an export could not be deleted.
+    pub(crate) async fn delete_all(
+        &mut self,
+        client: &RestClient,
+        targets: Vec<Deletion>,
+        options: &WriteOptions,
+        printer: &Printer,
+    ) -> Result<(), CliError> {
+        let mut still_exposed = None;
+        for Deletion { key, listed } in targets {
+            if let Some((exit, export)) =
+                still_exposed.as_ref().filter(|_| documents::protects(key.kind))
+            {
+                self.record_failure(*exit, &format!("{key} is kept; delete {export} first"));
+                continue;
+            }
+            let version = listed.as_ref().and_then(|it| it.metadata.resource_version);
+            let precondition = version.map_or(Precondition::None, Precondition::IfMatch);
+            let deleted =
+                client.delete(&key, &WriteOptions { precondition, ..options.clone() }).await;
+            let deleted = match (deleted, version) {
+                // A dry run has not made the earlier changes, which may free the object.
+                (Err(Error::Refused(problem)), Some(revision))
+                    if options.dry_run
+                        && problem.code == Code::InUse
+                        && !self.written.is_empty() =>
+                {
+                    Ok(WriteResponse {
+                        outcome: WriteOutcome::Deleted,
+                        revision,
+                        before: listed.map(Into::into),
+                        after: None,
+                        other_routes: Vec::new(),
+                        gains: Vec::new(),
+                        warnings: vec![format!(
+                            "the other changes must free it: {}",
+                            problem.detail
+                        )],
+                    })
+                }
+                (deleted, _) => deleted.map_err(CliError::from),
+            };
+            match deleted {
+                Ok(written) => self.record(printer, key, written, options.dry_run)?,
+                Err(failure) if matches!(failure.exit, Exit::Unreachable | Exit::Usage) => {
+                    return Err(failure);
+                }
+                Err(failure) => {
+                    let text = match failure.render() {
+                        text if text.contains(&key.to_string()) => text,
+                        text => format!("{key}: {text}"),
+                    };
+                    self.record_failure(failure.exit, &text);
+                    if documents::exposes(key.kind) && failure.exit != Exit::NotFound {
+                        still_exposed = Some((failure.exit, key));
+                    }
+                }
+            }
+        }
         Ok(())
     }
 
@@ -201,7 +323,9 @@ impl WriteBatch {
             printer.print(&value, |_| String::new())?;
         }
         let waited = waited.map_or(Ok(Exit::Done), |waited| waited.report(printer))?;
+        let differs = self.written.iter().any(|it| it.outcome != WriteOutcome::Unchanged);
         Ok(match (self.failed.first(), self.written.is_empty()) {
+            (None, _) if self.is_diff && differs => Exit::Warned,
             (None, _) => waited,
             (Some(exit), true) => *exit,
             (Some(_), false) => Exit::Partial,

@@ -2,22 +2,23 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::io::Read as _;
-use std::path::{Path, PathBuf};
 
-use crate::limits;
-use rialto_import::SourceDocument;
-use rialto_types::id::Namespace;
+use rialto_files::edge::EDGE_KINDS;
+use rialto_files::{InputError, LineColumn, Located, YamlNode};
+use rialto_import::{Content, Node, SourceDocument};
+use rialto_types::edge::{GatewayParentRef, RouteKind};
+use rialto_types::id::{Namespace, Revision};
 use rialto_types::object::{Document, Error, Key, Kind, Resource};
-use rialto_types::text;
 use serde_json::Value;
 
 use crate::failure::{CliError, Exit};
-use crate::print;
 
-mod located;
+mod files;
 
-use located::{InputError, LineColumn, Located};
+pub(crate) use files::{DirectoryOptions, InputFiles, read_text};
+
+const EDGE_PLACE: &str = "stays in its cluster: apply it with kubectl, or in a fleet put it into \
+                          the directory that `edge.objects` of the agent's configuration names";
 
 /// A resource, and where it was read.
 #[derive(Debug, Clone, PartialEq)]
@@ -25,7 +26,28 @@ pub(crate) struct LoadedResource {
     pub(crate) resource: Resource,
     /// A Cluster that does not mention `drained`.
     omits_drained: bool,
+    pub(crate) version: FileVersion,
     pub(crate) origin: SourceLocation,
+}
+
+/// The `resourceVersion` in a file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum FileVersion {
+    /// There is none, or one of Kubernetes.
+    Absent,
+    At(Revision),
+    /// A number, which does not tell revision 1.20 from 1.2.
+    Unquoted,
+}
+
+impl FileVersion {
+    fn of(value: &Value) -> Self {
+        match value.as_str().and_then(|text| text.parse().ok()) {
+            Some(revision) => Self::At(revision),
+            None if value.is_f64() => Self::Unquoted,
+            None => Self::Absent,
+        }
+    }
 }
 
 impl LoadedResource {
@@ -57,13 +79,13 @@ impl fmt::Display for SourceLocation {
 
 /// Reads all resources, or reports all errors. `namespace` is the default namespace.
 pub(crate) fn read(
-    paths: &[PathBuf],
+    files: &InputFiles,
     namespace: Option<&Namespace>,
 ) -> Result<Vec<LoadedResource>, CliError> {
     let mut errors = Vec::new();
     let mut found: Vec<LoadedResource> = Vec::new();
-    for path in expand_paths(paths)? {
-        match parse(&path.display().to_string(), &read_text(&path)?, namespace) {
+    for path in &files.files {
+        match parse(&path.display().to_string(), &read_text(path)?, namespace) {
             Ok(resources) => found.extend(resources),
             Err(more) => errors.extend(more),
         }
@@ -73,41 +95,56 @@ pub(crate) fn read(
         return Err(CliError::new(Exit::Failed, errors.join("\n")));
     }
     if found.is_empty() {
-        let given: Vec<String> = paths.iter().map(|path| path.display().to_string()).collect();
-        return Err(CliError::usage(format!("no resource in {}", given.join(", ")))
+        return Err(CliError::usage(format!("no resource in {}", files.given))
             .with_hint("a resource has `apiVersion`, `kind`, `metadata` and `spec`"));
     }
-    // Referenced kinds go first, so that the order of files cannot cause a rejection. A service is
-    // protected before it is exposed.
-    let exposes_any = found.iter().any(|found| exposes(found.resource.spec.kind()));
-    found.sort_by_key(|found| {
-        let kind = found.resource.spec.kind();
+    sort_for_apply(&mut found, |found| found.resource.spec.kind());
+    Ok(found)
+}
+
+/// Referenced kinds go first, so that the order of files cannot cause a rejection. A service is
+/// protected before it is exposed.
+pub(super) fn sort_for_apply<T>(objects: &mut [T], kind_of: impl Fn(&T) -> Kind) {
+    let exposes_any = objects.iter().any(|object| exposes(kind_of(object)));
+    objects.sort_by_cached_key(|object| {
+        let kind = kind_of(object);
         let is_early = kind <= Kind::Workspace || (exposes_any && protects(kind));
         let place = if kind == Kind::ServiceSubset { Kind::ServiceExport } else { kind };
         (!matches!(kind, Kind::Tenant | Kind::Role), !is_early, place, kind)
     });
-    Ok(found)
 }
 
 /// Reads the objects of another system, with the line of each field.
-pub(super) fn read_foreign(paths: &[PathBuf]) -> Result<Vec<SourceDocument>, CliError> {
+pub(super) fn read_foreign(files: &InputFiles) -> Result<Vec<SourceDocument>, CliError> {
     let mut documents = Vec::new();
-    for path in expand_paths(paths)? {
-        let (file, text) = (path.display().to_string(), read_text(&path)?);
-        let parsed = located::parse(&with_plain_spaces(&text)).map_err(|error| {
-            let location = SourceLocation { file: file.clone(), position: error.position };
-            CliError::failed(format!("{location}: {error}"))
-        })?;
-        for tree in parsed.iter().flat_map(Located::items) {
-            let root = tree.to_node(tree.position);
-            documents.push(SourceDocument { file: file.clone(), root });
-        }
+    for path in &files.files {
+        let file = path.display().to_string();
+        // A conversion has no error after which the reader would try plain spaces.
+        let text = rialto_files::with_plain_spaces(&read_text(path)?);
+        let roots = rialto_files::read_objects(&text, |tree| Ok(to_node(tree, tree.position)));
+        let roots = roots.map_err(|errors| CliError::failed(errors[0].in_file(&file)))?;
+        documents.extend(roots.into_iter().map(|root| SourceDocument { file: file.clone(), root }));
     }
     if documents.is_empty() {
-        let given: Vec<String> = paths.iter().map(|path| path.display().to_string()).collect();
-        return Err(CliError::usage(format!("no object in {}", given.join(", "))));
+        return Err(CliError::usage(format!("no object in {}", files.given)));
     }
     Ok(documents)
+}
+
+/// The tree for a conversion. A field's value has the line of its key.
+fn to_node(tree: &Located, position: LineColumn) -> Node {
+    let content = match &tree.node {
+        YamlNode::Scalar(value) => Content::Scalar(value.clone()),
+        YamlNode::List(items) => {
+            Content::List(items.iter().map(|item| to_node(item, item.position)).collect())
+        }
+        YamlNode::Fields(fields) => {
+            let entries =
+                fields.iter().map(|it| (it.name.clone(), to_node(&it.value, it.position)));
+            Content::Map(entries.collect())
+        }
+    };
+    Node::new(Some(position.line), content)
 }
 
 pub(super) fn exposes(kind: Kind) -> bool {
@@ -118,110 +155,21 @@ pub(super) fn protects(kind: Kind) -> bool {
     matches!(kind, Kind::AccessPolicy | Kind::Guardrail)
 }
 
-/// Expands directories to their YAML and JSON files, sorted by name; `-` is stdin.
-fn expand_paths(paths: &[PathBuf]) -> Result<Vec<PathBuf>, CliError> {
-    let mut files = Vec::new();
-    for path in paths {
-        if !path.is_dir() {
-            files.push(path.clone());
-            continue;
-        }
-        let unreadable = |error: std::io::Error| {
-            CliError::usage(format!("cannot read the directory `{}`: {error}", path.display()))
-        };
-        let mut inside = Vec::new();
-        for entry in std::fs::read_dir(path).map_err(unreadable)? {
-            let file = entry.map_err(unreadable)?.path();
-            let extension = file.extension().and_then(|extension| extension.to_str());
-            let extension = extension.map(str::to_ascii_lowercase);
-            if file.is_file() && matches!(extension.as_deref(), Some("yaml" | "yml" | "json")) {
-                inside.push(file);
-            } else if file.is_dir() && !is_hidden(&file) && !paths.contains(&file) {
-                let text =
-                    format!("`{}` is a directory, and is skipped; name it too", file.display());
-                print::warnings([text]);
-            }
-        }
-        inside.sort();
-        files.extend(inside);
-    }
-    Ok(files)
-}
-
-fn is_hidden(path: &Path) -> bool {
-    path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"."))
-}
-
-fn read_text(path: &Path) -> Result<String, CliError> {
-    let max = limits::STATIC_FILE_BYTES_MAX;
-    let mut bytes = Vec::new();
-    let outcome = if path == Path::new("-") {
-        std::io::stdin().lock().take(max + 1).read_to_end(&mut bytes)
-    } else {
-        std::fs::File::open(path).and_then(|file| file.take(max + 1).read_to_end(&mut bytes))
-    };
-    let unreadable =
-        |error: String| CliError::usage(format!("cannot read `{}`: {error}", path.display()));
-    let read = outcome.map_err(|error| unreadable(error.to_string()))?;
-    if read as u64 > max {
-        let text = format!("`{}` is larger than {max} bytes", path.display());
-        return Err(CliError::failed(text).with_hint("divide it into several files"));
-    }
-    text::decode(bytes).map_err(|error| unreadable(error.to_string()))
-}
-
 /// Parses the resources in a text. Errors have the form `FILE:LINE:COLUMN: …`.
 fn parse(
     file: &str,
     text: &str,
     namespace: Option<&Namespace>,
 ) -> Result<Vec<LoadedResource>, Vec<String>> {
-    parse_resources(file, text, namespace).or_else(|errors| match text.contains(NO_BREAK_SPACE) {
-        true => parse_resources(file, &with_plain_spaces(text), namespace),
-        false => Err(errors),
-    })
-}
-
-const NO_BREAK_SPACE: char = '\u{a0}';
-
-/// Replaces no-break spaces, as copied from web pages, where YAML needs spaces. Those within a
-/// value are kept.
-fn with_plain_spaces(text: &str) -> String {
-    let mut before = '\n';
-    let mut letters = text.chars().peekable();
-    let mut plain = String::with_capacity(text.len());
-    while let Some(letter) = letters.next() {
-        let after = letters.peek().copied().unwrap_or('\n');
-        let separates =
-            " \n:-,[{".contains(before) || after.is_whitespace() || "#]}".contains(after);
-        before = if letter == NO_BREAK_SPACE && separates { ' ' } else { letter };
-        plain.push(before);
-    }
-    plain
-}
-
-fn parse_resources(
-    file: &str,
-    text: &str,
-    namespace: Option<&Namespace>,
-) -> Result<Vec<LoadedResource>, Vec<String>> {
-    let location = |place| SourceLocation { file: file.to_string(), position: place };
-    let describe = |error: InputError| format!("{}: {error}", location(error.position));
-    let trees = located::parse(text).map_err(|error| vec![describe(error)])?;
-    let mut found = Vec::new();
-    let mut errors = Vec::new();
-    for tree in trees.iter().flat_map(Located::items) {
-        match parse_resource(tree, namespace) {
-            Ok(resource) => {
-                let origin = location(Some(tree.position));
-                let keeps_drain = resource.spec.kind() == Kind::Cluster
-                    && tree.to_json()["spec"].get("drained").is_none();
-                found.push(LoadedResource { resource, omits_drained: keeps_drain, origin });
-            }
-            Err(error) => errors.push(describe(error)),
-        }
-    }
-    if errors.is_empty() { Ok(found) } else { Err(errors) }
+    let loaded = rialto_files::read_objects(text, |tree| {
+        let (resource, json) = (parse_resource(tree, namespace)?, tree.to_json());
+        let omits_drained =
+            resource.spec.kind() == Kind::Cluster && json["spec"].get("drained").is_none();
+        let version = FileVersion::of(&json["metadata"]["resourceVersion"]);
+        let origin = SourceLocation { file: file.to_string(), position: Some(tree.position) };
+        Ok(LoadedResource { resource, omits_drained, version, origin })
+    });
+    loaded.map_err(|errors| errors.iter().map(|error| error.in_file(file)).collect())
 }
 
 /// Metadata that Kubernetes sets and `kubectl get` prints.
@@ -237,11 +185,17 @@ const KUBERNETES_METADATA: [&str; 9] = [
     "uid",
 ];
 
-fn parse_resource(tree: &Located, namespace: Option<&Namespace>) -> Result<Resource, InputError> {
+pub(super) fn parse_resource(
+    tree: &Located,
+    namespace: Option<&Namespace>,
+) -> Result<Resource, InputError> {
     let mut json = tree.to_json();
     if !json.is_object() {
         let wanted = "expected a resource, with `apiVersion`, `kind`, `metadata` and `spec`";
         return Err(InputError::at(tree.position, wanted));
+    }
+    if let Some(kind) = json["kind"].as_str().filter(|kind| EDGE_KINDS.contains(kind)) {
+        return Err(InputError::at(tree.position_of("kind"), format!("a {kind} {EDGE_PLACE}")));
     }
     let kind = json["kind"].as_str().and_then(|kind| kind.parse::<Kind>().ok());
     if let Some(metadata) = json.get_mut("metadata").and_then(Value::as_object_mut) {
@@ -267,17 +221,18 @@ fn parse_resource(tree: &Located, namespace: Option<&Namespace>) -> Result<Resou
                       the ServiceExport; to export from every cluster, leave `clusters` out";
         return Err(InputError::at(tree.position_of("spec.clusters"), reason));
     }
+    let parents = json["spec"]["parentRefs"].as_array().into_iter().flatten();
+    let mut parent_kinds = parents.filter_map(|parent| parent["kind"].as_str());
+    let route = json["kind"].as_str().filter(|kind| RouteKind::from_name(kind).is_some());
+    if route.is_some() && parent_kinds.any(GatewayParentRef::supports) {
+        let reason = format!("a route whose parent is a Gateway {EDGE_PLACE}");
+        return Err(InputError::at(tree.position_of("spec.parentRefs"), reason));
+    }
     let json = json.to_string();
-    let parsed = Document::from_json(json.as_bytes()).and_then(Document::into_resource);
+    let parsed = Document::from_json(json.as_bytes()).and_then(Document::into_submitted_resource);
     parsed.map_err(|error| {
-        let field = error.field().unwrap_or_default().to_string();
-        let place = match unknown_field(&error) {
-            Some(name) => {
-                let parent = field.strip_suffix(&name).unwrap_or(&field);
-                tree.position_of_key(parent, &name)
-            }
-            None => tree.position_of(&field),
-        };
+        let reason = if let Error::Field { reason, .. } = &error { reason.as_str() } else { "" };
+        let place = tree.position_of_error(error.field().unwrap_or_default(), reason);
         InputError::at(place, error_message(error))
     })
 }
@@ -317,26 +272,11 @@ fn find_null_section(path: &str, value: &Value) -> Option<String> {
     }
 }
 
-/// The name in serde's "unknown field `NAME`".
-fn unknown_field(error: &Error) -> Option<String> {
-    let Error::Field { reason, .. } = error else { return None };
-    let rest = reason.strip_prefix("unknown field `")?;
-    rest.split_once('`').map(|(name, _)| name.to_string())
-}
-
 /// Formats an error, suggesting the kind that was meant. An error in the whole document has no
 /// field.
 fn error_message(error: Error) -> String {
     match error {
         Error::Field { subject, field, reason } if field == "." => format!("{subject}: {reason}"),
-        Error::UnknownKind(kind)
-            if matches!(
-                &*kind,
-                "Gateway" | "ListenerSet" | "BackendTLSPolicy" | "ReferenceGrant"
-            ) =>
-        {
-            format!("a {kind} stays in its cluster; use kubectl, or the directory of its agent")
-        }
         Error::UnknownKind(text) => match super::target::parse_kind(&text) {
             Err(reason) => format!("kind `{text}`: {reason}"),
             Ok(_) => Error::UnknownKind(text).to_string(),

@@ -9,30 +9,47 @@ use rialto_types::object::{Category, Document, Kind};
 use rialto_types::view::Level;
 use rialto_wire::identity::now;
 
-use super::{ApiOptions, target};
+use super::ApiOptions;
+use super::selector::{Selection, Selector, selects};
+use super::target::{self, KindOrWord, KindOrWordParser};
 use crate::failure::{CliError, Exit};
 use crate::print::{self, OutputFormat, Printer, TextTable};
 
 pub(super) mod columns;
+mod export;
+mod inventory;
 mod watch;
 
 /// Show the objects of a kind, or one of them
+///
+/// `all` is every object that users write; as YAML or JSON, it is a file for `apply`. `endpoints`
+/// are the instances of services with their health, `gateways` the Gateways of edges with their
+/// routes, and `certificates` show when each expires.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
   rialto get services
   rialto get clusters -o wide
   rialto get httproute books/reviews -o yaml > reviews.yaml
-  rialto get services -n books --watch")]
+  rialto get services -n books --watch
+  rialto get all -o yaml > federation.yaml
+  rialto get endpoints books/reviews
+  rialto get gateways")]
 pub struct Arguments {
     /// The kind, such as `services` or `HTTPRoute`
-    #[arg(value_parser = target::KindParser)]
-    kind: Kind,
+    #[arg(value_parser = KindOrWordParser(&["all", "endpoints", "gateways", "certificates"]))]
+    kind: KindOrWord,
     /// One object's name, or NAMESPACE/NAME
     name: Option<String>,
     /// Only this namespace [default: all]
     #[arg(short, long)]
     namespace: Option<Namespace>,
+    /// Only objects with these labels, such as `team=books` or `tier in (web,api)`
+    #[arg(short = 'l', long, conflicts_with = "watch")]
+    selector: Option<Selector>,
+    /// Print YAML or JSON for Git: without status, versions, and what clusters have in Kubernetes
+    #[arg(long, conflicts_with = "watch")]
+    export: bool,
     /// Keep watching for changes until Ctrl-C
     #[arg(short, long)]
     watch: bool,
@@ -44,37 +61,86 @@ pub struct Arguments {
 }
 
 pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
-    let Arguments { kind, namespace, .. } = &arguments;
+    match arguments.kind {
+        KindOrWord::Kind(kind) => return get_kind(kind, &arguments).await,
+        KindOrWord::Word(word) => get_word(word, &arguments).await?,
+    }
+    Ok(Exit::Done)
+}
+
+async fn get_word(word: &str, arguments: &Arguments) -> Result<(), CliError> {
+    let (namespace, name) = (arguments.namespace.as_ref(), arguments.name.as_deref());
+    let (is_all, selector) = (word == "all", arguments.selector.as_ref());
+    let misplaced = [
+        (arguments.watch, "`--watch`"),
+        (is_all && name.is_some(), "a name"),
+        (!is_all && arguments.at.is_some(), "`--at`"),
+        (!is_all && arguments.export, "`--export`"),
+        (!is_all && word != "endpoints" && selector.is_some(), "`--selector`"),
+    ];
+    if let Some((_, option)) = misplaced.iter().find(|(is_given, _)| *is_given) {
+        return Err(CliError::usage(format!("`get {word}` does not take {option}")));
+    }
+    let (client, printer) = arguments.api.client_and_printer()?;
+    match word {
+        "endpoints" => inventory::endpoints(&client, (namespace, name), selector, &printer).await,
+        "gateways" => inventory::gateways(&client, namespace, name, &printer).await,
+        "certificates" => inventory::certificates(&client, namespace, name, &printer).await,
+        _ => {
+            let selection = Selection { namespace, selector };
+            let objects = selection.list_all(&client, arguments.at).await?;
+            match arguments.export {
+                true => export::print_export(objects, &printer),
+                false => export::print_all(objects, &printer),
+            }
+        }
+    }
+}
+
+async fn get_kind(kind: Kind, arguments: &Arguments) -> Result<Exit, CliError> {
+    let (namespace, selector) = (&arguments.namespace, arguments.selector.as_ref());
     let name = arguments.name.as_deref();
-    let key = name.map(|name| target::parse_key(*kind, namespace.as_ref(), name)).transpose()?;
-    if namespace.is_some() && !kind.is_namespaced() {
-        return Err(CliError::usage(format!("{} are not namespaced", kind.plural()))
-            .with_hint("omit `--namespace`"));
+    let key = name.map(|name| target::parse_key(kind, namespace.as_ref(), name)).transpose()?;
+    target::check_namespace(kind, namespace.as_ref())?;
+    if key.is_some() && selector.is_some() {
+        return Err(CliError::usage("give a name or `--selector`, not both"));
+    }
+    if arguments.export && !kind.is_writable() {
+        let text = format!("{} are read-only, so `apply` would not take them", kind.plural());
+        return Err(CliError::usage(text).with_hint("omit `--export`"));
     }
     let (client, printer) = arguments.api.client_and_printer()?;
     if arguments.watch {
-        return watch::run(&client, *kind, namespace.clone(), key, &printer).await;
+        return watch::run(&client, kind, namespace.clone(), key, &printer).await;
     }
     let is_table = matches!(printer.format, OutputFormat::Table | OutputFormat::Wide);
-    let levels = match *kind == Kind::Service && is_table {
+    let levels = match kind == Kind::Service && is_table {
         true => {
             Some(fetch_levels(&client, name.or(namespace.as_ref().map(|it| it.as_str()))).await)
         }
         false => None,
     };
-    let render = |items: &[Document]| render_table(*kind, items, levels.as_ref(), &printer).0;
+    let render = |items: &[Document]| render_table(kind, items, levels.as_ref(), &printer).0;
     match key {
         Some(key) => {
             let document = client.get_at(&key, arguments.at).await?;
-            printer.print(&document, |_| render(std::slice::from_ref(&document)))?;
+            match arguments.export {
+                true => export::print_export(vec![document], &printer)?,
+                false => printer.print(&document, |_| render(std::slice::from_ref(&document)))?,
+            }
         }
         None => {
-            let list = client.list_at(*kind, namespace.as_ref(), arguments.at).await?;
-            if levels.is_some() && !list.items.is_empty() {
+            let mut list = client.list_at(kind, namespace.as_ref(), arguments.at).await?;
+            list.items.retain(|item| selects(selector, &item.metadata));
+            if arguments.export {
+                export::print_export(list.items, &printer)?;
+            } else if let Some(selector) = selector.filter(|_| is_table && list.items.is_empty()) {
+                print::note(&format!("no {} match `{selector}`", kind.plural()));
+            } else if levels.is_some() && !list.items.is_empty() {
                 print::warnings(&list.warnings);
                 printer.write(&render(&list.items))?;
             } else {
-                print_list(&list, *kind, namespace.as_ref(), &printer)?;
+                print_list(&list, kind, namespace.as_ref(), &printer)?;
             }
         }
     }
@@ -100,7 +166,7 @@ pub(super) fn print_list(
     print::warnings(&list.warnings);
     match printer.format {
         OutputFormat::Json => return printer.write(&print::json(list)),
-        OutputFormat::Yaml => return printer.write(&to_yaml_stream(list)?),
+        OutputFormat::Yaml => return printer.write(&print::yaml_stream(&list.items)?),
         OutputFormat::Table | OutputFormat::Wide | OutputFormat::Name => {}
     }
     if list.items.is_empty() {
@@ -108,12 +174,6 @@ pub(super) fn print_list(
         return Ok(());
     }
     printer.write(&render_rows(kind, &list.items, printer).0)
-}
-
-/// The items as YAML documents of one stream, so that `apply -f -` takes them.
-fn to_yaml_stream(list: &DocumentList) -> Result<String, CliError> {
-    let texts: Result<Vec<_>, _> = list.items.iter().map(print::yaml).collect();
-    Ok(texts?.join("---\n"))
 }
 
 /// The items as text, and the same without headings.

@@ -9,8 +9,9 @@ use rialto_import::{
 use rialto_types::id::{ClusterName, Namespace};
 use serde_json::json;
 
+use super::documents::{self, DirectoryOptions, InputFiles};
 use super::install::cluster::KubeOptions;
-use super::{OutputOptions, documents};
+use super::{OutputOptions, selector};
 use crate::failure::{CliError, Exit};
 use crate::print::{self, OutputFormat, Printer};
 
@@ -74,6 +75,12 @@ struct Input {
     /// A file or directory of YAML or JSON, or - for stdin; may be repeated
     #[arg(short, long = "file", value_name = "PATH", required_unless_present = "from_cluster")]
     files: Vec<PathBuf>,
+    #[command(flatten)]
+    directories: DirectoryOptions,
+    /// A label for every object, by which `apply --prune` tells this import from others; may be
+    /// repeated
+    #[arg(long = "label", value_name = "KEY=VALUE", value_parser = selector::parse_label)]
+    labels: Vec<(String, String)>,
     /// Read all namespaces of a Kubernetes cluster instead
     #[arg(long, conflicts_with = "files")]
     from_cluster: bool,
@@ -127,7 +134,8 @@ pub(super) async fn run(command: ImportCommand) -> Result<Exit, CliError> {
     match command {
         ImportCommand::Ingress(IngressArguments { input }) => {
             let (documents, _) = input.read(INGRESS_KINDS).await?;
-            let conversion = convert_ingress(&documents, &input.namespace);
+            let mut conversion = convert_ingress(&documents, &input.namespace);
+            add_labels(&mut conversion, "ingress", &input.labels);
             finish(&conversion, None, input.output.printer())
         }
         ImportCommand::Istio(arguments) => {
@@ -143,8 +151,18 @@ pub(super) async fn run(command: ImportCommand) -> Result<Exit, CliError> {
             };
             let mut conversion = convert_istio(&documents, &options);
             report_missing(&missing, &mut conversion.report);
+            add_labels(&mut conversion, "istio", &input.labels);
             finish(&conversion, only, input.output.printer())
         }
+    }
+}
+
+/// Marks the objects, so that `--prune` finds those that a later import no longer has.
+fn add_labels(conversion: &mut Conversion, source: &str, labels: &[(String, String)]) {
+    for object in &mut conversion.objects {
+        let own = &mut object.document["metadata"]["labels"];
+        own["rialto.dev/imported-from"] = source.into();
+        labels.iter().for_each(|(key, value)| own[key] = value.as_str().into());
     }
 }
 
@@ -165,7 +183,8 @@ impl Input {
         kinds: Kinds,
     ) -> Result<(Vec<SourceDocument>, Vec<&'static str>), CliError> {
         if !self.from_cluster {
-            return Ok((documents::read_foreign(&self.files)?, Vec::new()));
+            let files = InputFiles::find(&self.files, self.directories)?;
+            return Ok((documents::read_foreign(&files)?, Vec::new()));
         }
         let options = KubeOptions::for_context(self.kubeconfig.clone(), self.context.clone());
         let cluster = options.connect().await?;
@@ -208,8 +227,7 @@ fn finish(conversion: &Conversion, only: Option<Part>, printer: Printer) -> Resu
             &json!({ "apiVersion": "v1", "kind": "List", "items": documents }),
         ))?;
     } else {
-        let texts: Result<Vec<_>, _> = documents.iter().map(print::yaml).collect();
-        Printer::new(OutputFormat::Yaml).write(&texts?.join("---\n"))?;
+        printer.write(&print::yaml_stream(&documents)?)?;
     }
     Ok(if report.count(Verdict::Refused) > 0 { Exit::Partial } else { Exit::Done })
 }

@@ -6,9 +6,11 @@ use std::time::Duration;
 use rialto_types::api::plan::{CaveatKind, Impact, PlanRequest, RehearsalRequest};
 use rialto_types::duration;
 use rialto_types::id::{ClusterName, Namespace};
-use rialto_types::object::Key;
+use rialto_types::object::{Document, Key};
 
-use super::{ApiOptions, documents, target};
+use super::apply::prune::{self, PruneOptions};
+use super::documents::{self, DirectoryOptions, InputFiles};
+use super::{ApiOptions, target};
 use crate::failure::{CliError, Exit};
 
 mod render;
@@ -33,9 +35,13 @@ pub struct PlanArguments {
     /// Delete the objects in these files; may be repeated
     #[arg(long = "delete-file", value_name = "FILE|DIR|-", group = "change")]
     delete_files: Vec<PathBuf>,
-    /// The namespace of resources that do not set one
+    #[command(flatten)]
+    directories: DirectoryOptions,
+    /// The namespace of resources that do not set one; also limits `--prune` to it
     #[arg(short, long)]
     namespace: Option<Namespace>,
+    #[command(flatten)]
+    pruning: PruneOptions,
     #[command(flatten)]
     options: PredictionOptions,
     #[command(flatten)]
@@ -79,16 +85,24 @@ enum FailOn {
 
 pub(super) async fn plan(arguments: PlanArguments) -> Result<Exit, CliError> {
     let namespace = arguments.namespace.as_ref();
-    let read = |paths: &[PathBuf]| match paths {
-        [] => Ok(Vec::new()),
-        _ => documents::read(paths, namespace),
+    let find = |paths: &[PathBuf]| InputFiles::find(paths, arguments.directories);
+    let (found, scope) = match &arguments.files[..] {
+        [] if arguments.pruning.is_used() => {
+            return Err(CliError::usage("`--prune` and `--selector` need `--file`"));
+        }
+        [] => (Vec::new(), None),
+        paths => arguments.pruning.read(&find(paths)?, namespace)?,
     };
-    let apply = read(&arguments.files)?.iter().map(|found| found.document()).collect();
+    let apply = found.iter().map(|found| found.document()).collect();
     let named = arguments.delete.iter().map(|text| parse_deletion(text, namespace));
     let mut delete = named.collect::<Result<Vec<Key>, CliError>>()?;
     // Dependents go before what they refer to, as in `delete`.
-    delete.extend(read(&arguments.delete_files)?.iter().rev().map(|found| found.resource.key()));
+    if !arguments.delete_files.is_empty() {
+        let found = documents::read(&find(&arguments.delete_files)?, namespace)?;
+        delete.extend(found.iter().rev().map(|found| found.resource.key()));
+    }
     let (client, printer) = arguments.api.client_and_printer()?;
+    delete.extend(prune::find_leftovers(&client, scope).await?.iter().filter_map(Document::key));
     let plan = client.plan(&PlanRequest { apply, delete, over: arguments.options.over }).await?;
     let names = plan.objects.iter().map(|object| &object.key);
     printer.print_list(&plan, names, |style| render::plan(&plan, printer.format, style))?;

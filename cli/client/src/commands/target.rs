@@ -29,6 +29,52 @@ impl TypedValueParser for KindParser {
     }
 }
 
+/// A kind, or one of the other words that a command takes in its place, such as `all`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum KindOrWord {
+    Kind(Kind),
+    Word(&'static str),
+}
+
+/// Like [`KindParser`], and also accepts these words and their singulars.
+#[derive(Debug, Clone)]
+pub(crate) struct KindOrWordParser(pub(crate) &'static [&'static str]);
+
+impl TypedValueParser for KindOrWordParser {
+    type Value = KindOrWord;
+
+    fn parse_ref(
+        &self,
+        command: &clap::Command,
+        argument: Option<&clap::Arg>,
+        value: &std::ffi::OsStr,
+    ) -> Result<KindOrWord, clap::Error> {
+        let words = self.0;
+        let parse = move |text: &str| -> anyhow::Result<KindOrWord> {
+            let spelled = match text.to_ascii_lowercase() {
+                short if short == "ep" => "endpoints".into(),
+                short if short == "cert" || short == "certs" => "certificates".into(),
+                other => other,
+            };
+            let is_meant =
+                |word: &&str| *word == spelled || word.strip_suffix('s') == Some(spelled.as_str());
+            if let Some(word) = words.iter().copied().find(is_meant) {
+                return Ok(KindOrWord::Word(word));
+            }
+            match (parse_kind(text), closest_spelling(text, words.iter().copied())) {
+                (Err(_), Some(near)) => bail!("no such kind; did you mean `{near}`?"),
+                (kind, _) => kind.map(KindOrWord::Kind),
+            }
+        };
+        parse.parse_ref(command, argument, value)
+    }
+
+    fn possible_values(&self) -> Option<Box<dyn Iterator<Item = PossibleValue> + '_>> {
+        let plurals = Kind::ALL.into_iter().map(Kind::plural);
+        Some(Box::new(self.0.iter().copied().chain(plurals).map(PossibleValue::new)))
+    }
+}
+
 /// Parses a kind, and suggests the closest one for a typo.
 pub(crate) fn parse_kind(text: &str) -> anyhow::Result<Kind> {
     if let Ok(kind) = text.parse() {
@@ -64,6 +110,15 @@ pub(crate) fn closest_spelling<'a>(
         .filter(|(distance, _)| *distance <= 2)
         .min_by_key(|(distance, spelling)| (*distance, spelling.len()))
         .map(|(_, spelling)| spelling)
+}
+
+/// Rejects `--namespace` for a list of a kind that has none.
+pub(crate) fn check_namespace(kind: Kind, namespace: Option<&Namespace>) -> Result<(), CliError> {
+    if namespace.is_some() && !kind.is_namespaced() {
+        return Err(CliError::usage(format!("{} are not namespaced", kind.plural()))
+            .with_hint("omit `--namespace`"));
+    }
+    Ok(())
 }
 
 /// The key of `NAME` or `NAMESPACE/NAME`.

@@ -6,8 +6,6 @@
 use std::fmt::Write as _;
 use std::sync::LazyLock;
 
-use super::OutputFormat;
-
 static COLOUR_MARKER: LazyLock<String> =
     LazyLock::new(|| format!("\x1b{:016x}", rand::random::<u64>()));
 
@@ -19,15 +17,13 @@ pub(super) fn paint(code: &str, text: &str) -> String {
 
 /// Replaces control characters, except line feed and tab, by escapes such as `\u001b`. These are
 /// valid in the strings of JSON and YAML, so programs read the same values.
-pub(super) fn for_terminal(text: &str, format: OutputFormat) -> String {
-    let is_unsafe = |character: char| match character {
-        '\n' | '\t' => false,
-        // YAML does not quote a string for these, and an escape outside quotes changes the value.
-        _ if reorders_text(character) => format != OutputFormat::Yaml,
-        _ => character.is_control(),
-    };
+pub(super) fn for_terminal(text: &str) -> String {
     let pieces = text.split(&*COLOUR_MARKER).map(|piece| escape(piece, is_unsafe));
     pieces.collect::<Vec<_>>().join("\x1b")
+}
+
+pub(super) fn is_unsafe(character: char) -> bool {
+    (character.is_control() && !matches!(character, '\n' | '\t')) || reorders_text(character)
 }
 
 /// A value for a table cell or a labelled line, where a line break would forge another row.
@@ -45,9 +41,10 @@ pub(super) fn width(text: &str) -> usize {
     painted.chain([first]).map(|piece| piece.chars().count()).sum()
 }
 
-/// Unicode's bidirectional embeddings, overrides and isolates.
+/// Unicode's direction marks, line separators, embeddings, overrides and isolates.
 fn reorders_text(character: char) -> bool {
-    matches!(character, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+    matches!(character, '\u{61c}' | '\u{200e}' | '\u{200f}')
+        || matches!(character, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
 fn escape(text: &str, is_unsafe: impl Fn(char) -> bool) -> String {

@@ -3,7 +3,7 @@ use std::time::Duration;
 use expect_test::{Expect, expect};
 
 use super::escape::for_terminal;
-use super::{OutputFormat, Style, TextTable, format_age, json, pluralize, yaml};
+use super::{Style, TextTable, format_age, json, pluralize, yaml};
 
 #[test]
 fn columns_are_as_wide_as_their_widest_cell_and_gaps_are_shown() {
@@ -23,7 +23,7 @@ fn no_escape_code_without_colour() {
     let plain = Style { colour: false };
     let painted = Style { colour: true };
     assert_eq!(plain.bad("x") + &plain.good("x") + &plain.heading("x"), "xxx");
-    assert_eq!(for_terminal(&painted.bad("x"), OutputFormat::Table), "\x1b[31mx\x1b[0m");
+    assert_eq!(for_terminal(&painted.bad("x")), "\x1b[31mx\x1b[0m");
 }
 
 #[test]
@@ -32,23 +32,34 @@ fn a_value_can_neither_control_the_terminal_nor_forge_a_row() {
     table.add_row(vec!["a\x1b[2K\rb\nc".into(), "\u{9b}31m\u{202e}\x7f".into()]);
     table.add_row(vec![Style { colour: true }.bad("\x1b[0m"), "é".into()]);
     assert_eq!(
-        for_terminal(&table.render(), OutputFormat::Table),
+        for_terminal(&table.render()),
         "A                 B\n\
          a\\u001b[2K\\rb\\nc  \\u009b31m\\u202e\\u007f\n\
          \x1b[31m\\u001b[0m\x1b[0m         é\n"
     );
-    assert_eq!(for_terminal("a\x1b]0;b\x07\n\tc", OutputFormat::Table), "a\\u001b]0;b\\u0007\n\tc");
+    assert_eq!(for_terminal("a\x1b]0;b\x07\n\tc"), "a\\u001b]0;b\\u0007\n\tc");
 }
 
 #[test]
 fn escaping_preserves_values_in_machine_readable_output() {
-    for text in ["a\x1b[2K\rb", "a\u{9b}b", "a\x7fb", "a\u{202e}b", "a\nb\x1bc\n", "a\r\nb\r\n"] {
+    for text in [
+        "a\x1b[2K\rb",
+        "a\u{9b}b",
+        "a\x7fb",
+        "a\u{202e}b",
+        "a\u{2028}b\u{200f}",
+        "a\nb\x1bc\n",
+        "a\r\nb\r\n",
+    ] {
         let value = serde_json::json!({ text: text });
-        let as_json = for_terminal(&json(&value), OutputFormat::Json);
-        let as_yaml = for_terminal(&yaml(&value).expect("YAML"), OutputFormat::Yaml);
+        let as_json = for_terminal(&json(&value));
+        let as_yaml = for_terminal(&yaml(&value).expect("YAML"));
         assert_eq!(serde_json::from_str::<serde_json::Value>(&as_json).expect("JSON"), value);
         assert_eq!(serde_saphyr::from_str::<serde_json::Value>(&as_yaml).expect("YAML"), value);
-        assert!(!(as_json + &as_yaml).contains(|it: char| it.is_control() && it != '\n'));
+        assert!(
+            !(as_json + &as_yaml)
+                .contains(|it: char| !it.is_ascii_graphic() && !" \n".contains(it))
+        );
     }
 }
 

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use anyhow::{Context as _, anyhow, bail};
+use anyhow::{Context as _, bail};
 use rialto_agent::config::RegistrySource;
 use rialto_agent::provider::{RegistryEvent, static_file};
 use rialto_client::print;
+use rialto_files::Booleans;
 use rialto_types::text;
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
@@ -139,38 +140,15 @@ pub(crate) fn read<C: DeserializeOwned>(path: &Path) -> anyhow::Result<C> {
     let unreadable = || format!("cannot read the configuration in `{}`", path.display());
     let bytes = std::fs::read(path).with_context(unreadable)?;
     let text = text::decode(bytes).map_err(anyhow::Error::msg).with_context(unreadable)?;
-    parse(&text).with_context(|| invalid_message(path))
+    rialto_files::deserialize(&text, Booleans::Lenient).with_context(|| invalid_message(path))
 }
 
 pub(super) fn invalid_message(path: &Path) -> String {
     format!("the configuration in `{}` cannot be used", path.display())
 }
 
-/// Parses the configuration. An error says where it is, what was expected and what to do.
-fn parse<C: DeserializeOwned>(text: &str) -> anyhow::Result<C> {
-    let options = serde_saphyr::options! { with_snippet: false };
-    let mut field = String::new();
-    let parsed = serde_saphyr::with_deserializer_from_str_with_options(text, options, |yaml| {
-        serde_path_to_error::deserialize(yaml).map_err(|error| {
-            field = error.path().to_string();
-            error.into_inner()
-        })
-    });
-    parsed.map_err(|error| {
-        if let Some(line) = text::find_nbsp_indent(text) {
-            return anyhow!("line {line}: begins with a no-break space; write spaces");
-        }
-        let at = error.location();
-        let at = at.map(|at| format!("line {}, column {}: ", at.line(), at.column()));
-        let field = if field.starts_with(['.', '?']) { "".into() } else { format!("`{field}`: ") };
-        let message = error.render_with_formatter(&serde_saphyr::UserMessageFormatter);
-        let message = message.split(" at line ").next().unwrap_or_default().trim();
-        anyhow!("{}{field}{}", at.unwrap_or_default(), text::humanize_error(message))
-    })
-}
-
 /// Validates the files that a valid configuration names, and returns the output of `--check`. An
-/// agent would start with a bad registry file and wait for a fix, but `--check` and a reload fail.
+/// agent would start with a bad registry or Gateway file and wait, but `--check` and a reload fail.
 pub(super) fn check_files(path: &Path, config: &impl ComponentConfig) -> anyhow::Result<String> {
     let mut text = format!("the configuration in `{}` can be used\n", path.display());
     if let Some(RegistrySource::Static(registry)) = config.agent().map(|agent| &agent.registry) {
@@ -184,6 +162,16 @@ pub(super) fn check_files(path: &Path, config: &impl ComponentConfig) -> anyhow:
                 bail!("the registry cannot be used\n{}", errors.join("\n"));
             }
         }
+    }
+    let directories = config.agent().into_iter().flat_map(|agent| {
+        agent.edge.iter().map(|edge| &edge.objects).chain(&agent.backend_tls.objects)
+    });
+    for directory in directories {
+        let errors = rialto_agent::edge::directory_errors(directory);
+        if !errors.is_empty() {
+            bail!("the files in `{}` cannot be used\n{}", directory.display(), errors.join("\n"));
+        }
+        text += &format!("the files in `{}` can be used\n", directory.display());
     }
     for (field, file) in config.agent().iter().flat_map(|agent| agent.discovery.files()) {
         std::fs::File::open(file)

@@ -36,6 +36,7 @@ use std::num::NonZeroU16;
 use std::sync::Arc;
 use std::time::Duration;
 
+use rialto_files::{Booleans, Location, ParseError, Spanned};
 use rialto_types::duration;
 use rialto_types::id::{AccountName, Namespace, PortName, ResourceName, ServiceName, ZoneName};
 use rialto_types::labels::Labels;
@@ -45,7 +46,6 @@ use rialto_types::resource::service::{AppProtocol, Transport};
 use rialto_types::resource::stateful::ExportOptions;
 use rialto_types::text;
 use serde::Deserialize;
-use serde_saphyr::Spanned;
 
 use crate::limits;
 use crate::provider::address::{self, Loopback};
@@ -55,17 +55,9 @@ use crate::provider::{
 };
 use crate::resolver::is_dns_name;
 
-mod yaml;
-
 pub fn parse(place: &str, text: &str) -> Result<Registry, Vec<RegistryError>> {
-    let document =
-        yaml::deserialize(place, text).map_err(|error| match text::find_nbsp_indent(text) {
-            Some(line) => {
-                let message = "the line begins with a no-break space; write spaces".into();
-                vec![RegistryError { position: Some((line as u64, 1)), message, ..error }]
-            }
-            None => vec![error],
-        })?;
+    let document: RegistryFile =
+        rialto_files::deserialize(text, Booleans::Strict).map_err(|it| vec![reword(place, it)])?;
     let loopback = if document.allow_loopback { Loopback::Allowed } else { Loopback::Refused };
     let mut validator =
         RegistryValidator { place, loopback, errors: Vec::new(), named: Vec::new() };
@@ -75,6 +67,25 @@ pub fn parse(place: &str, text: &str) -> Result<Registry, Vec<RegistryError>> {
     }
     validator.errors.truncate(limits::STATIC_FILE_ERRORS_MAX);
     Err(validator.errors)
+}
+
+/// Rewords parser errors about registry values, and falls back to the shared wording.
+fn reword(place: &str, ParseError { position, field, reason }: ParseError) -> RegistryError {
+    let message = match reason.as_str() {
+        _ if field.ends_with("].weight") => "expected a weight, 1 to 65535".into(),
+        "invalid u16" | "invalid value: integer `0`, expected a nonzero u16" => {
+            "expected a port number, 1 to 65535".into()
+        }
+        "invalid IP address syntax" => {
+            "expected an IPv4 or IPv6 address, such as `10.0.0.5`".into()
+        }
+        "unexpected end of file" => {
+            "the file is empty; write `services: []` if there are none".into()
+        }
+        other => text::humanize_error(other),
+    };
+    let position = position.map(|at| (at.line, at.column));
+    RegistryError { location: place.to_owned(), position, field, message }
 }
 
 #[derive(Deserialize)]
@@ -387,7 +398,7 @@ impl RegistryValidator<'_> {
         field: &str,
         item: &Spanned<EndpointItem>,
         ports: &[RegistryPort],
-    ) -> Option<(IpAddr, serde_saphyr::Location)> {
+    ) -> Option<(IpAddr, Location)> {
         let EndpointItem { address, host, srv, hostname, .. } = &item.value;
         let (key, name, lookup): (_, _, fn(String) -> Lookup) = match (address, host, srv) {
             (Some(item), None, None) => {
@@ -542,7 +553,7 @@ impl RegistryValidator<'_> {
         }
     }
 
-    fn error_at(&mut self, at: serde_saphyr::Location, field: String, message: String) {
+    fn error_at(&mut self, at: Location, field: String, message: String) {
         let position = Some((at.line(), at.column()));
         let location = self.place.to_owned();
         self.errors.push(RegistryError { location, position, field, message });

@@ -13,7 +13,7 @@ use rialto_types::resource::staged::{
     STAGES_ANNOTATION, Stage, StagedChange, StagedPlan, StagedRequest, StagedWrites, is_stageable,
 };
 
-use super::{ChangeOptions, WriteBatch};
+use super::{ChangeOptions, WriteBatch, stale};
 use crate::commands::documents::LoadedResource;
 use crate::commands::rollout::wait::{self, Progress};
 use crate::failure::{CliError, Exit};
@@ -25,7 +25,7 @@ use crate::print::{self, Printer};
 pub(super) struct StagedOptions {
     /// Put the change in force cluster by cluster, such as `east,west+north,rest`, and revert it if
     /// a guard fails; `--wait` then waits for the result
-    #[arg(long, value_name = "CLUSTER,...", value_delimiter = ',', conflicts_with = "take_over")]
+    #[arg(long, value_name = "CLUSTER,...", value_delimiter = ',', conflicts_with_all = ["take_over", "prune", "diff", "fail_on_stale"])]
     stages: Vec<Stage>,
     /// The minimum duration of each stage, 10s or more; 5m by default
     #[arg(long, value_name = "TIME", requires = "stages", value_parser = duration::parse)]
@@ -100,8 +100,9 @@ pub(super) async fn run(
     let response = client.begin_staged(namespace, &request, &options.write_options()).await?;
     let StagedWrites { written, change, .. } = response.clone();
     let mut results = WriteBatch::default();
-    for (key, written) in keys.iter().zip(written) {
-        results.record(printer, key.clone(), written, options.dry_run)?;
+    for (found, written) in found.iter().zip(written) {
+        print::warnings(stale::warning(found, &written, options.dry_run));
+        results.record(printer, found.resource.key(), written, options.dry_run)?;
     }
     if printer.is_table() {
         printer.write(&describe(change.as_ref(), options))?;

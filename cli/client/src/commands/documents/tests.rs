@@ -1,6 +1,14 @@
-use expect_test::{Expect, expect};
+use std::path::PathBuf;
 
-use super::{parse, read};
+use expect_test::{Expect, expect};
+use rialto_types::id::Namespace;
+
+use super::{DirectoryOptions, InputFiles, LoadedResource, parse};
+use crate::failure::CliError;
+
+fn read(paths: &[PathBuf], namespace: Option<&Namespace>) -> Result<Vec<LoadedResource>, CliError> {
+    super::read(&InputFiles::find(paths, DirectoryOptions::default())?, namespace)
+}
 
 fn check(text: &str, expect: Expect) {
     expect.assert_eq(&match parse("a.yaml", text, None) {

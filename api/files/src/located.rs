@@ -1,19 +1,19 @@
-//! Parses YAML (and so JSON) into a tree that records each value's source position.
+//! A tree of YAML (and so of JSON) that records each value's source position.
 
 use std::fmt;
 
-use crate::limits;
-use rialto_import::{Content, Node};
-use rialto_types::text::humanize_error;
-use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
+use rialto_types::resource::validate::FieldError;
+use serde::de::{Deserialize, Deserializer, Error as _, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Value};
-use serde_saphyr::{Location, Spanned, UserMessageFormatter};
+use serde_saphyr::{Location, Spanned};
+
+use crate::spaces::{NO_BREAK_SPACE, with_plain_spaces};
 
 /// A line and column, from 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct LineColumn {
-    pub(crate) line: u64,
-    pub(crate) column: u64,
+pub struct LineColumn {
+    pub line: u64,
+    pub column: u64,
 }
 
 impl From<Location> for LineColumn {
@@ -24,71 +24,45 @@ impl From<Location> for LineColumn {
 
 /// A value, and where it begins.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct Located {
-    pub(super) position: LineColumn,
-    node: YamlNode,
+pub struct Located {
+    pub position: LineColumn,
+    pub node: YamlNode,
 }
 
 #[derive(Debug, Clone, PartialEq)]
-enum YamlNode {
+pub enum YamlNode {
     Scalar(Value),
     List(Vec<Located>),
     Fields(Vec<YamlField>),
 }
 
 #[derive(Debug, Clone, PartialEq)]
-struct YamlField {
-    name: String,
-    position: LineColumn,
-    value: Located,
+pub struct YamlField {
+    pub name: String,
+    pub position: LineColumn,
+    pub value: Located,
 }
 
 /// What is wrong in a text, and where.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
-pub(super) struct InputError {
-    pub(super) position: Option<LineColumn>,
-    pub(super) message: String,
+pub struct InputError {
+    pub position: Option<LineColumn>,
+    pub message: String,
 }
 
 impl InputError {
-    pub(super) fn at(place: LineColumn, message: impl Into<String>) -> Self {
+    pub fn at(place: LineColumn, message: impl Into<String>) -> Self {
         Self { position: Some(place), message: message.into() }
     }
-}
 
-pub(super) fn parse(text: &str) -> Result<Vec<Located>, InputError> {
-    // The text's size is limited, which limits documents and nodes too. Only aliases can expand
-    // beyond it.
-    let options = serde_saphyr::options! {
-        budget: serde_saphyr::budget! {
-            max_depth: limits::YAML_DEPTH_MAX,
-            max_documents: text.len(),
-            max_nodes: text.len() + limits::ALIAS_EVENTS_MAX,
-            max_events: 2 * text.len() + limits::ALIAS_EVENTS_MAX,
-        },
-        alias_limits: serde_saphyr::alias_limits! {
-            max_total_replayed_events: limits::ALIAS_EVENTS_MAX,
-        },
-        with_snippet: false,
-        strict_booleans: true,
-    };
-    serde_saphyr::from_multiple_with_options::<Spanned<YamlNode>>(text, options)
-        .map(|documents| documents.into_iter().map(Located::from).collect())
-        .map_err(|error| {
-            let message = error.render_with_formatter(&UserMessageFormatter);
-            let message = message.split(" at line ").next().unwrap_or_default().trim();
-            let is_deep =
-                message.contains("recursion limit") || error.to_string().contains("Depth");
-            let message = match message.contains("too complex") || message.contains("recursion") {
-                true if is_deep => {
-                    format!("it is nested more than {} levels deep", limits::YAML_DEPTH_MAX)
-                }
-                true => "its aliases repeat too much; write the values out".into(),
-                false => humanize_error(message),
-            };
-            InputError { position: error.location().map(LineColumn::from), message }
-        })
+    /// `FILE:LINE:COLUMN: MESSAGE`, which editors and CI systems link to the line.
+    pub fn in_file(&self, file: impl fmt::Display) -> String {
+        match self.position {
+            Some(LineColumn { line, column }) => format!("{file}:{line}:{column}: {self}"),
+            None => format!("{file}: {self}"),
+        }
+    }
 }
 
 impl From<Spanned<YamlNode>> for Located {
@@ -99,7 +73,7 @@ impl From<Spanned<YamlNode>> for Located {
 
 impl Located {
     /// The items of a list as the API and `kubectl` print it, or the document itself.
-    pub(super) fn items(&self) -> Vec<&Located> {
+    pub(crate) fn items(&self) -> Vec<&Located> {
         match self.field("items").map(|field| &field.value.node) {
             Some(YamlNode::List(items)) if self.is_list() => items.iter().collect(),
             _ => vec![self],
@@ -113,7 +87,7 @@ impl Located {
         })
     }
 
-    pub(super) fn to_json(&self) -> Value {
+    pub fn to_json(&self) -> Value {
         match &self.node {
             YamlNode::Scalar(value) => value.clone(),
             YamlNode::List(items) => Value::Array(items.iter().map(Located::to_json).collect()),
@@ -124,30 +98,24 @@ impl Located {
         }
     }
 
-    /// The tree for a conversion. A field's value has the line of its key.
-    pub(super) fn to_node(&self, position: LineColumn) -> Node {
-        let content = match &self.node {
-            YamlNode::Scalar(value) => Content::Scalar(value.clone()),
-            YamlNode::List(items) => {
-                Content::List(items.iter().map(|item| item.to_node(item.position)).collect())
-            }
-            YamlNode::Fields(fields) => {
-                let entry = |it: &YamlField| (it.name.clone(), it.value.to_node(it.position));
-                Content::Map(fields.iter().map(entry).collect())
-            }
-        };
-        Node::new(Some(position.line), content)
+    /// An error of the object `subject`, at the field that it names.
+    pub fn error_in(&self, subject: &str, error: &FieldError) -> InputError {
+        let position = self.position_of_error(&error.field, &error.reason);
+        InputError::at(position, format!("{subject}: {error}"))
+    }
+
+    /// The position of a field's value, or of its key if `reason` is serde's "unknown field".
+    pub fn position_of_error(&self, field: &str, reason: &str) -> LineColumn {
+        let unknown = reason.strip_prefix("unknown field `").and_then(|it| it.split_once('`'));
+        let Some((name, _)) = unknown else { return self.position_of(field) };
+        let parent = self.lookup(field.strip_suffix(name).unwrap_or(field));
+        parent.field(name).map_or(parent.position, |field| field.position)
     }
 
     /// The position of the value at a path such as `spec.rules[0].name`, or of its nearest
     /// ancestor.
-    pub(super) fn position_of(&self, path: &str) -> LineColumn {
+    pub fn position_of(&self, path: &str) -> LineColumn {
         self.lookup(path).position
-    }
-
-    pub(super) fn position_of_key(&self, path: &str, name: &str) -> LineColumn {
-        let inside = self.lookup(path);
-        inside.field(name).map_or(inside.position, |field| field.position)
     }
 
     fn lookup(&self, path: &str) -> &Located {
@@ -232,6 +200,10 @@ impl<'de> Visitor<'de> for NodeVisitor {
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<YamlNode, A::Error> {
         let mut fields = Vec::new();
         while let Some(key) = map.next_key::<Spanned<String>>()? {
+            // Such a key would be an unknown field, which some objects ignore.
+            if key.value.contains(NO_BREAK_SPACE) && with_plain_spaces(&key.value) != key.value {
+                return Err(A::Error::custom("a key has a no-break space; write plain spaces"));
+            }
             let value: Located = map.next_value::<Spanned<YamlNode>>()?.into();
             let place = match LineColumn::from(key.referenced) {
                 LineColumn { line: 0, .. } => value.position,
