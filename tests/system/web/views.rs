@@ -52,6 +52,12 @@ fn a_new_federation_shows_its_state_and_pending_setup() {
     assert_eq!(page["drainCommand"], "rialto drain east");
     assert_eq!(view(&bridge, "services")["total"], 0);
     assert_eq!(view(&bridge, "topology")["clusters"][0]["name"], "east");
+    assert_eq!(view(&bridge, "map")["nodes"][0]["id"], "cluster:east");
+    assert_eq!(view(&bridge, "changes?until=2001-01-01T00:00:00Z")["items"], serde_json::json!([]));
+    let exported = bridge.get("/api/v1/history.csv?by=people&search=cluster+EAST");
+    assert!(exported.head.contains("content-type: text/csv"), "{}", exported.head);
+    let records: Vec<&str> = exported.body.lines().skip(1).collect();
+    assert!(matches!(records[..], [one] if one.ends_with(r#","Cluster east""#)), "{records:?}");
     let changes = view(&bridge, "changes?limit=1");
     assert_eq!(changes["items"][0]["actor"], "token:admin");
     let diff = changes["items"][0]["diff"].as_str().unwrap_or_default();
@@ -73,6 +79,10 @@ fn an_invalid_query_gets_its_error_code() {
         ("views/services?continue=a".into(), 400, "RIA6012"),
         (format!("views/services?search={long}"), 400, "RIA6012"),
         (format!("views/topology?search={long}"), 400, "RIA6012"),
+        (format!("views/map?search={long}"), 400, "RIA6012"),
+        ("views/map?service=books".into(), 400, "RIA6012"),
+        (format!("history.csv?search={long}"), 400, "RIA6012"),
+        ("history?since=yesterday".into(), 400, "RIA6012"),
         ("views/changes?subject=books".into(), 400, "RIA6012"),
         ("views/changes?limit=1000".into(), 400, "RIA6012"),
         ("live".into(), 400, "RIA6012"),

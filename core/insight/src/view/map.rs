@@ -7,9 +7,10 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use rialto_types::error::Problem;
-use rialto_types::id::ClusterName;
+use rialto_types::id::{ClusterName, ServiceName};
 use rialto_types::traffic::Rates;
-use rialto_types::view::map::{MapCluster, MapProblem, MapQuery, MapView};
+use rialto_types::view::map::{MapCluster, MapNode, MapNodeKind, MapProblem, MapQuery, MapView};
+use rialto_types::view::services::ServiceRow;
 use rialto_types::view::topology::ClusterLink;
 use rialto_types::view::{Level, Ref};
 
@@ -37,7 +38,9 @@ impl FederationView {
             .map(|it| MapCluster { name: it.name.clone(), level: it.level, text: it.text.clone() })
             .collect();
         links.retain(|link| is_shown(&link.from) && is_shown(&link.to));
-        let (mut problems, links_unlisted) = view.map_problems(&selection, &clusters, &links);
+        let mut services: Vec<&ServiceRow> = selection.rows().collect();
+        services.extend(view.neighbour_rows(&selection, &drawn.nodes));
+        let (mut problems, links_unlisted) = view.map_problems(&services, &clusters, &links);
         Ok(MapView {
             detail,
             sentence: selection.sentence(),
@@ -56,11 +59,21 @@ impl FederationView {
         })
     }
 
-    /// Clusters and a few links come before services, whose problems they may cause. Also returns
+    /// The services on the map that are selected in no cluster. One of them may be the cause.
+    fn neighbour_rows(&self, selection: &Selection<'_>, nodes: &[MapNode]) -> Vec<&ServiceRow> {
+        let services = nodes.iter().filter(|node| node.kind == MapNodeKind::Service);
+        let names = services.filter_map(|node| {
+            Some(ServiceName::new(node.namespace.clone()?, node.name.as_ref()?.parse().ok()?))
+        });
+        let names: BTreeSet<ServiceName> = names.filter(|it| !selection.has_row(it)).collect();
+        names.iter().filter_map(|name| self.rows.get(name)).collect()
+    }
+
+    /// A few clusters and links come before services, whose problems they may cause. Also returns
     /// how many of them were left out to leave room for services.
     fn map_problems(
         &self,
-        selection: &Selection<'_>,
+        services: &[&ServiceRow],
         clusters: &[MapCluster],
         links: &[ClusterLink],
     ) -> (Vec<MapProblem>, u32) {
@@ -73,7 +86,7 @@ impl FederationView {
             level: link.level,
             text: link.text.clone(),
         });
-        let of_services = selection.rows().map(|row| MapProblem {
+        let of_services = services.iter().map(|row| MapProblem {
             subject: Ref::service(&service_name(row)),
             level: row.level,
             text: row.text.clone(),

@@ -46,6 +46,10 @@ impl<'a> Selection<'a> {
         self.services.values().map(|(row, _)| *row)
     }
 
+    pub(super) fn has_row(&self, service: &ServiceName) -> bool {
+        self.services.contains_key(service)
+    }
+
     pub(super) fn has_service(&self, service: &ServiceName, cluster: &ClusterName) -> bool {
         self.services.get(service).is_some_and(|(_, clusters)| clusters.contains(cluster))
     }
