@@ -30,6 +30,7 @@ pub(crate) fn what_to_try(
     let telemetry = telemetry_to_try(plan, &federation.files, outside);
     let fleet = if plan.network == Network::Namespaces { FLEET_TO_TRY } else { "" };
     let rollouts = rollouts_to_try(plan);
+    let staged = staged_to_try(&federation.files.write_resources("details-typo", &typo_policy())?);
     let capacity = federation.files.write_resources("details-capacity", &capacity_policy())?;
     let capacity = capacity_to_try(plan, &federation.cli.exe, &capacity);
     let overload = overload_to_try(plan, &federation.cli.exe);
@@ -61,7 +62,7 @@ pub(crate) fn what_to_try(
          rialto shift books/reviews reviews-v3=100 --wait\n\
          rialto drain west --wait\n\
          rialto undrain west --wait\n\n\
-         {rollouts}\
+         {staged}{rollouts}\
          # 20 calls a second from the whole federation, and slow downloads\n\
          rialto apply -f {limits} --wait\n\
          {overload}\
@@ -129,6 +130,16 @@ fn rollouts_to_try(plan: AddressPlan) -> String {
          rialto rollout  # and again after ten seconds\n\n",
         tester = call("-H 'x-canary: yes'"),
         timed = call("-w '%{time_total} s\\n'"),
+    )
+}
+
+fn staged_to_try(policy: &Path) -> String {
+    format!(
+        "# a rate limit of 1 goes to east first, does harm there, and reverts itself\n\
+         rialto apply -f {policy} --stages east,rest --every 20s --requests 10\n\
+         rialto explain --from books/{CONSOLE}@west --to books/details\n\
+         rialto rollout wait books/details || echo 'west never had it'\n\n",
+        policy = policy.display(),
     )
 }
 
@@ -265,6 +276,11 @@ fn details_policy() -> Value {
         "adaptive": {},
     });
     policy("TrafficPolicy", "details-bounds", "details", spec)
+}
+
+/// A limit that the background traffic exceeds.
+fn typo_policy() -> Value {
+    policy("TrafficPolicy", "details-typo", "details", json!({ "limits": [{ "requests": 1 }] }))
 }
 
 fn capacity_policy() -> Value {

@@ -62,7 +62,7 @@ tests:
     exp_alerts:
     - exp_labels: {severity: warning}
       exp_annotations:
-        summary: "a rollout was rolled back to the previous weights"
+        summary: "a rollout or a staged change was rolled back"
         runbook: "No immediate action is needed. Run `rialto rollout` to see the service and the guard that failed. Investigate the new version before you try again."
   - {eval_time: 45m, alertname: RialtoRolloutWentBack, exp_alerts: []}
 - name: a component that is down fires an alert, an unrelated target does not

@@ -175,7 +175,7 @@ groups:
     expr: max(rialto_rollouts{phase="went_back"}) > max(rialto_rollouts{phase="went_back"} offset 10m)
     labels: {severity: warning}
     annotations:
-      summary: "a rollout was rolled back to the previous weights"
+      summary: "a rollout or a staged change was rolled back"
       runbook: "No immediate action is needed. Run `rialto rollout` to see the service and the guard that failed. Investigate the new version before you try again."
 
 # `up` only covers processes that are still Prometheus targets. A deleted pod is no longer a target,

@@ -18,6 +18,7 @@ mod control_plane;
 mod faults;
 mod invariants;
 mod plans;
+mod staged;
 
 use cluster::Cluster;
 use control_plane::ControlPlane;

@@ -28,6 +28,7 @@ mod external;
 mod internal;
 mod rules;
 mod services;
+mod staged;
 mod stateful;
 mod statements;
 mod subsets;
@@ -110,6 +111,7 @@ impl StoredObjects {
         let rules = Kind::with_problem_status().flat_map(documents);
         let rules = rules.chain(near_budget).chain(bypassed).collect();
         let mut statements = statements::check_statements(state);
+        statements.extend(staged::check_staged(state));
         statements.extend(subsets::check_subsets(state, liveness));
         Self { clusters, services, rules, statements }
     }

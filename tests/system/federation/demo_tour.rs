@@ -9,7 +9,8 @@ use crate::federation::demo::wait_until;
 use crate::support::running_demo::RunningDemo;
 
 /// A substring of a command, and a substring of its output.
-const SHOWN: [(&str, &str); 7] = [
+const SHOWN: [(&str, &str); 8] = [
+    ("rollout wait", "was reverted at stage 1 of 2 (east)"),
     ("--as host-1", r#""service":"details""#),
     ("curl -s -H 'x-canary: yes'", r#""v2""#),
     ("curl -s http://ratings", r#"{"stars": []}"#),

@@ -35,6 +35,22 @@ fn a_route_keeps_only_import_parents_and_loses_the_default_match() {
 }
 
 #[test]
+fn annotations_stage_a_statement_or_make_it_invalid() {
+    let annotated = |stages: &str| {
+        let annotations = json!({"rialto.dev/stages": stages});
+        let metadata = json!({"namespace": "shop", "name": "web", "annotations": annotations});
+        let object = json!({"metadata": metadata, "spec": allow_nobody()});
+        let object: LiveObject = serde_json::from_value(object).expect("an object");
+        object.convert(Kind::AccessPolicy).1.expect("a statement")
+    };
+    assert_eq!(annotated("east,rest").staged.map(|plan| plan.stages.len()), Some(2));
+    let statement = annotated("rest,east");
+    let StatementContent::Invalid(invalid) = statement.content else { panic!("it is invalid") };
+    assert_eq!(invalid.field, "metadata.annotations[rialto.dev/stages]");
+    assert_eq!((invalid.targets.len(), statement.staged), (1, None));
+}
+
+#[test]
 fn a_service_backend_is_invalid_with_the_fix() {
     let rule = json!({"backendRefs": [{"group": "", "kind": "Service", "name": "web"}]});
     let invalid = invalid(Kind::TcpRoute, json!({"parentRefs": [import("web")], "rules": [rule]}));
@@ -141,11 +157,15 @@ fn each_verdict_has_its_conditions_and_event() {
     let cluster = "west".parse().expect("a name");
     let waiting = StatementVerdict::Waiting { cluster, field: "spec.rules".into() };
     let forbidden = StatementVerdict::Forbidden { message: "no grant".into() };
+    let staging = StatementVerdict::Staging { message: "at east".into() };
+    let reverted = StatementVerdict::Reverted { message: "it did harm".into() };
     let cases = [
         (StatementVerdict::Accepted, "Accepted Ready ResolvedRefs", "Served", false),
         (waiting, "!Accepted !Ready Reconciling ResolvedRefs", "Conflicted", false),
         (StatementVerdict::Shadowed, "!Accepted !Ready Stalled", "Shadowed", true),
         (forbidden, "!Accepted !Ready Stalled", "Forbidden", true),
+        (staging, "Accepted !Ready Reconciling ResolvedRefs", "Staging", false),
+        (reverted, "!Accepted !Ready Stalled", "Reverted", true),
     ];
     for (verdict, conditions, reason, is_warning) in cases {
         let (object, answer) = policy();

@@ -102,6 +102,7 @@ impl StagedMonitor {
         let is_watched = |flow: &FlowSelector<'_>| sample_key(record, flow).is_some();
         seen.window.read_new(&mut self.cursor, is_watched, |flow, age, counts| {
             let Some((service, stage)) = sample_key(record, flow) else { return };
+            let requests = counts.requests;
             let counts = without_accepted(record, flow, counts);
             let counts = TrafficCounts { unanswered: Histogram::default(), ..counts };
             let sample = self.samples.entry((service.clone(), stage)).or_default();
@@ -110,7 +111,7 @@ impl StagedMonitor {
             } else if age < over {
                 sample.canary.merge(&counts);
                 if age < acknowledged_for && is_judged(record, stage) {
-                    self.requests = self.requests.saturating_add(counts.requests);
+                    self.requests = self.requests.saturating_add(requests);
                 }
             }
             let Some(to) = flow.to else { return };
@@ -185,7 +186,7 @@ impl StagedMonitor {
             total.canary.merge(&sample.canary);
             total.baseline.merge(&sample.baseline);
         }
-        guard::undecided_reason(&plan.guards, plan.requests, &total)
+        guard::undecided_reason(&plan.guards, plan.requests.min(total.canary.requests), &total)
     }
 }
 
