@@ -52,6 +52,11 @@ pub(crate) const VIEW_STATUSES_MAX: usize = 6;
 pub(crate) const VIEW_BACKENDS_MAX: usize = 4;
 /// Probable causes of one sort, such as clusters or statuses, so that all fit on the first screen.
 pub(crate) const VIEW_CAUSES_MAX: usize = 3;
+/// A service has become slow if the median p95 of this many last steps, 20 seconds, exceeds its
+/// usual one by this factor and by these milliseconds. Less is the noise of a busy machine.
+pub(crate) const VIEW_SLOW_STEPS: usize = 10;
+pub(crate) const VIEW_SLOW_FACTOR: f64 = 3.0;
+pub(crate) const VIEW_SLOW_RISE_MS: f64 = 100.0;
 /// How long before a service became unhealthy a change is suspected: the window of rates, and as
 /// long again for the change to reach the gateways.
 pub(crate) const VIEW_SUSPECT_CHANGE_TIME: Duration = Duration::from_secs(60);

@@ -31,12 +31,13 @@ impl FederationView {
         backends.retain(|it| it.weight > 0 && it.service != *service);
         backends.sort_by(|a, b| a.service.cmp(&b.service));
         backends.dedup_by(|a, b| a.service == b.service);
-        let groups: [Vec<ProbableCause>; 5] = [
+        let groups: [Vec<ProbableCause>; 6] = [
             cells.filter_map(|cell| self.cluster_cause(service, cell)).collect(),
             self.link_causes(page),
             backends.into_iter().filter_map(|it| self.backend_cause(it)).collect(),
             page.dependencies.iter().filter_map(dependency_cause).collect(),
             status_causes(page, statuses),
+            latency_cause(page).into_iter().collect(),
         ];
         groups.into_iter().flat_map(|it| it.into_iter().take(limits::VIEW_CAUSES_MAX)).collect()
     }
@@ -192,7 +193,9 @@ fn status_cause(
             let enforced = Vec::from_iter(page.access.policies.iter().filter(|it| !it.audit));
             let only = enforced.first().filter(|_| enforced.len() == 1);
             let subject = only.map(|it| it.subject.clone());
-            (Some(page.access.text.clone()), subject, Some(ServiceTopic::Policies))
+            // The reader may not see the policies, and the summary would then be that of none.
+            let detail = enforced.first().map(|_| page.access.text.clone());
+            (detail, subject, Some(ServiceTopic::Policies))
         }
         Some(Code::FilterFailed) => {
             let only = page.filters.first().filter(|_| page.filters.len() == 1);
@@ -216,6 +219,34 @@ fn status_cause(
         Some(_) | None => (None, None, Some(ServiceTopic::Callers)),
     };
     ProbableCause { detail, subject, topic, ..plain }
+}
+
+/// Compares the last steps of the series with its faster ones, and names what the time may go to.
+fn latency_cause(page: &ServicePage) -> Option<ProbableCause> {
+    let steps = &page.traffic.series.p95_ms;
+    let quantile = |steps: &[Option<f64>], divisor: usize| {
+        let mut known: Vec<f64> = steps.iter().flatten().copied().collect();
+        known.sort_by(f64::total_cmp);
+        known.get(known.len() / divisor).copied().filter(|_| known.len() > 2)
+    };
+    let (earlier, recent) = steps.split_at(steps.len().checked_sub(limits::VIEW_SLOW_STEPS)?);
+    let (before, now) = (quantile(earlier, 4)?, quantile(recent, 2)?);
+    if now < before * limits::VIEW_SLOW_FACTOR || now < before + limits::VIEW_SLOW_RISE_MS {
+        return None;
+    }
+    let slow = |rates: &Option<Rates>| rates.as_ref()?.p95_ms.filter(|ms| *ms >= now / 2.0);
+    let fault = page.faults.first().map(|it| (it.text.clone(), it.policy.clone()));
+    let dependency = page.dependencies.iter().find_map(|it| {
+        let text = format!("its calls to {} take {:.0} ms", it.service, slow(&it.rates)?);
+        Some((text, Ref::service(&it.service)))
+    });
+    let flow = page.traffic.flows.iter().find_map(|it| {
+        let (to, ms) = (it.to.as_ref()?, slow(&it.rates)?);
+        Some((format!("calls from {} to {to} take {ms:.0} ms", it.from), Ref::cluster(to)))
+    });
+    let (detail, subject) = fault.or(dependency).or(flow).unzip();
+    let text = format!("latency p95 rose from {before:.0} ms to {now:.0} ms");
+    Some(ProbableCause { detail, subject, ..cause(Level::Degraded, text) })
 }
 
 fn cause(level: Level, text: String) -> ProbableCause {

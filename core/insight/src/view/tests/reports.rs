@@ -19,7 +19,7 @@ pub(super) struct ReportFixture {
 }
 
 impl ReportFixture {
-    /// `calls SECONDS [ACCOUNT|- SERVICE[,BACKEND] COUNT served|failed|CODE|STATUS[/CODE]]...`: a
+    /// `calls SECONDS [ACCOUNT|- SERVICE[,BACKEND] COUNT served|failed|CODE|STATUS[/CODE][@MS]]`: a
     /// report, that much later. Without a status, it is that of an earlier release's gateway.
     #[expect(clippy::disallowed_methods, reason = "a starting point; only differences count")]
     pub(super) fn add(
@@ -72,10 +72,13 @@ fn record(words: &[&str]) -> TrafficRecord {
 }
 
 fn with_status(requests: u64, word: &str) -> Option<TrafficCounts> {
+    let (word, ms) = word.split_once('@').unwrap_or((word, "1"));
     let (http, code) = word.split_once('/').unwrap_or((word, ""));
     let (http, code): (u16, _) = (http.parse().ok()?, Code::from_text(code));
     let outcome = code.map_or(Outcome::from_response(http, None), Outcome::from_error);
     let mut counts = TrafficCounts { requests, ..TrafficCounts::default() };
+    let latency = Duration::from_millis(ms.parse().expect("milliseconds"));
+    (0..requests).for_each(|_| counts.latency.record(latency));
     match outcome {
         Outcome::Served => counts.client_errors = if http >= 400 { requests } else { 0 },
         Outcome::Failed(_) => counts.errors = requests,
