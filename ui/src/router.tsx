@@ -205,6 +205,9 @@ const changes = createRoute({
     before: text(search.before),
     subject: text(search.subject),
     open: text(search.open),
+    search: text(search.search),
+    from: text(search.from),
+    to: text(search.to),
   }),
   component: lazyRouteComponent(
     lazyChunk(() => import('./pages/changes/changes')),

@@ -12,6 +12,10 @@ export interface ChangesSearch {
   before?: string;
   subject?: string;
   open?: string;
+  search?: string;
+  /** The first and the last day, as `YYYY-MM-DD`. */
+  from?: string;
+  to?: string;
 }
 
 /** The search parameters that open this change on the Changes page. */

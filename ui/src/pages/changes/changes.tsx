@@ -1,4 +1,4 @@
-// The Changes page: the change history, with diffs and a way to revert.
+// The Changes page: the change history, with filters, diffs and a way to revert.
 import { Button, SegmentedControl } from '@mantine/core';
 import { Link, getRouteApi } from '@tanstack/react-router';
 import { Suspense, lazy, useState } from 'react';
@@ -15,6 +15,7 @@ import { lazyChunk } from '../../components/lazy-chunk';
 import { Empty, Loading, Panel, ProblemNote } from '../../components/panel';
 import { PageHeader } from '../../components/shell/shell';
 import { Prose } from '../../components/prose';
+import { ChangeFilters, filterParams } from './filters';
 import '../pages.css';
 
 const RevertDialog = lazy(lazyChunk(() => import('./revert')));
@@ -23,11 +24,13 @@ const PAGE_SIZE = 50;
 const SCOPE_KINDS = new Set(['Cluster', 'Tenant', 'Workspace']);
 
 export function ChangesPage() {
-  const { before, subject, open, by } = route.useSearch();
+  const { before, subject, open, by, search, from, to } = route.useSearch();
+  const filters = { subject, by, search, from, to };
+  const isFiltered = (search ?? from ?? to) !== undefined;
   const navigate = route.useNavigate();
   const [reverting, setReverting] = useState<string>();
   const { data, problem, at } = useView<Changes>(
-    views.changes({ before, subject, by: by ?? 'people', limit: PAGE_SIZE }),
+    views.changes({ before, subject, ...filterParams(filters), limit: PAGE_SIZE }),
   );
   const oldest = data?.items.at(-1)?.revision;
   const setOpen = (revision: string | undefined) =>
@@ -39,7 +42,7 @@ export function ChangesPage() {
           aria-label="Changes to show"
           value={by ?? 'people'}
           onChange={(of) =>
-            void navigate({ search: { subject, by: of === 'all' ? 'all' : undefined } })
+            void navigate({ search: { ...filters, by: of === 'all' ? 'all' : undefined } })
           }
           data={[
             { value: 'people', label: 'By users' },
@@ -50,7 +53,9 @@ export function ChangesPage() {
           <span className="row">
             Only <code>{subject}</code>
             <Button
-              renderRoot={(props) => <Link to="/changes" search={{ by }} {...props} />}
+              renderRoot={(props) => (
+                <Link to="/changes" search={{ ...filters, subject: undefined }} {...props} />
+              )}
               variant="default"
             >
               All objects
@@ -58,11 +63,27 @@ export function ChangesPage() {
           </span>
         )}
       </PageHeader>
+      <ChangeFilters
+        filters={filters}
+        onChange={(change) => void navigate({ search: { ...filters, ...change }, replace: true })}
+      />
       {problem && <ProblemNote problem={problem} hasRetry={!data} />}
       {!data && !problem && <Loading label="changes" rows={14} />}
       {data && (
         <Panel title="History" note="newest first" isFlush>
-          {data.items.length === 0 ? (
+          {data.items.length === 0 && isFiltered ? (
+            <Empty title="No matching changes">
+              <p>No change in the retained history matches. The audit log goes further back.</p>
+              <div>
+                <Button
+                  variant="default"
+                  onClick={() => void navigate({ search: { subject, by } })}
+                >
+                  Clear the filter
+                </Button>
+              </div>
+            </Empty>
+          ) : data.items.length === 0 ? (
             <Empty title="No changes">
               <p>
                 {subject === undefined
@@ -89,7 +110,7 @@ export function ChangesPage() {
               {before !== undefined && (
                 <Button
                   variant="default"
-                  renderRoot={(props) => <Link to="/changes" search={{ subject, by }} {...props} />}
+                  renderRoot={(props) => <Link to="/changes" search={filters} {...props} />}
                 >
                   Newest
                 </Button>
@@ -98,7 +119,7 @@ export function ChangesPage() {
                 <Button
                   variant="default"
                   renderRoot={(props) => (
-                    <Link to="/changes" search={{ subject, by, before: oldest }} {...props} />
+                    <Link to="/changes" search={{ ...filters, before: oldest }} {...props} />
                   )}
                 >
                   Older
