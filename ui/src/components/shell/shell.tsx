@@ -70,6 +70,8 @@ export function Shell({ children }: { children: ReactNode }) {
   const isLive = usePermissions().can('read', 'Service');
   const { data } = useView<Overview>(isLive ? views.overview() : undefined);
   const overview = isLive ? data : undefined;
+  const { state } = useSession();
+  const federation = state.kind === 'in' ? state.session.federationName : undefined;
   const path = useRouterState({ select: (state) => state.location.pathname });
 
   const bindings = useMemo(() => {
@@ -85,8 +87,8 @@ export function Shell({ children }: { children: ReactNode }) {
   useEffect(() => {
     const level =
       overview && overview.level !== 'healthy' ? `${LEVEL_SYMBOLS[overview.level]} ` : '';
-    document.title = `${level}${title} · Rialto`;
-  }, [overview, title]);
+    document.title = [level + title, federation, 'Rialto'].filter(Boolean).join(' · ');
+  }, [overview, title, federation]);
   useEffect(() => {
     window.scrollTo(0, 0);
   }, [path]);
@@ -156,13 +158,18 @@ function TopBar({
 }) {
   const { state, signOut } = useSession();
   const isOverview = useRouterState({ select: (router) => router.location.pathname === '/' });
-  const federation = state.kind === 'in' ? state.session.federation : '';
+  const session = state.kind === 'in' ? state.session : undefined;
   return (
     <header className="topbar">
       <Link to="/" className="brand">
         <img src={mark} alt="" />
         <span>Rialto</span>
-        <small title={`Federation ${federation}`}>{federation}</small>
+        <small
+          title={`Federation ${session?.federation}`}
+          data-named={session?.federationName != null}
+        >
+          {session?.federationName ?? session?.federation}
+        </small>
       </Link>
       {isLive && (
         <button type="button" className="jump-open" onClick={onJump} aria-keyshortcuts="/">
@@ -245,7 +252,7 @@ const KEYS: [string, string][] = [
   ['/', 'Jump to a service, cluster, workspace or page'],
   ['f', 'Focus the search filter'],
   ['v', 'Topology: graph or table'],
-  ['arrows', 'Topology: move to the nearest node; Enter opens, Space selects, Escape deselects'],
+  ['arrows', 'Topology: move to the nearest node; Enter goes in, Escape goes back out'],
   ['?', 'Show this help'],
 ];
 
