@@ -2,6 +2,7 @@
 // accessibility (axe) and a lost connection. `federation.mjs` has the tests that need a federation.
 
 import { spawn } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { accessChecks } from './access.mjs';
 import { launch } from './browser.mjs';
@@ -25,7 +26,7 @@ const PAGES = {
   clusters: '/clusters',
   cluster: '/clusters/east',
   topology: '/topology',
-  selected: '/topology?node=east%2Fbooks%2Freviews',
+  neighbours: '/topology?service=books%2Freviews',
   table: '/topology?show=table',
   changes: '/changes?open=1.58',
   shift: '/services/books/reviews?act=shift',
@@ -260,20 +261,62 @@ const checks = [
         'the map has more than one tab stop',
       );
       await tabTo(on, '.map [data-item]');
-      const first = await on.evaluate(() => document.activeElement?.getAttribute('data-item'));
-      await on.keyboard.press('ArrowRight');
-      await on.waitForFunction(
-        (before) => document.activeElement?.getAttribute('data-item') !== before,
-        first,
-      );
-      await on.keyboard.press('Space');
-      await on.getByRole('complementary', { name: 'Selection' }).waitFor();
-      expect(on.url().includes('node='), 'the selection is not in the address');
+      const focusIs = (/** @type {string} */ id) =>
+        on.locator(`[data-item="${id}"]:focus`).waitFor();
+      // What is failing has the focus first.
+      await focusIs('vms/books/ratings');
+      await on.keyboard.press('Enter');
+      await on.waitForURL(/service=books%2Fratings/);
+      await on.locator('[data-item="west/tools/mailer"]').waitFor({ state: 'detached' });
+      await on.keyboard.press('ArrowLeft');
+      await focusIs('east/books/reviews');
+      await on.locator('.map-lines path[data-remote=true][data-strong=true]').waitFor();
       await on.keyboard.press('Escape');
-      await on.getByRole('complementary', { name: 'Problems' }).waitFor();
+      await on.waitForURL(/\?namespace=books$/);
+      await on.locator('[data-item="west/books/storefront"]').waitFor();
+      await on.keyboard.press('Escape');
+      await on.waitForURL('**/topology');
       await on.keyboard.press('v');
       await on.getByRole('region', { name: 'Calls' }).waitFor();
       expect(on.url().includes('show=table'), 'the table is not in the address');
+    },
+  ],
+  [
+    'the_map_goes_down_from_clusters_and_the_focus_follows',
+    async () => {
+      const on = await open();
+      await on.goto(`${server.address}/topology?detail=clusters#code=any`);
+      await tabTo(on, '[data-item="vms"]');
+      await accessible(on, 'the map of clusters');
+      await on.keyboard.press('Enter');
+      await on.waitForURL(/\?cluster=vms$/);
+      await on.locator('[data-item="vms/books/ratings"]:focus').waitFor();
+      await on.goto(`${server.address}/topology?cluster=vms&detail=namespaces`);
+      await on.getByRole('link', { name: /^Namespace books in vms/ }).click();
+      await on.waitForURL(/cluster=vms&namespace=books$/);
+      await on.getByRole('link', { name: /^Service ratings in vms, Failing/ }).click();
+      await on.getByRole('link', { name: 'Open the service' }).click();
+      await on.waitForURL('**/services/books/ratings');
+    },
+  ],
+  [
+    'changes_are_searched_filtered_by_date_and_exported',
+    async () => {
+      const on = await open();
+      await on.goto(`${server.address}/changes#code=any`);
+      await on.getByRole('searchbox').fill('AccessPolicy');
+      await on.getByText('shift books/reviews').waitFor({ state: 'detached' });
+      expect((await on.title()).endsWith('Changes · Bookstore · Rialto'), await on.title());
+      const saved = on.waitForEvent('download');
+      await on.getByRole('button', { name: 'Export CSV' }).click();
+      const text = readFileSync(await (await saved).path(), 'utf8');
+      expect(text === '\ufeffrevision\n1.55\n', `the export is ${text}`);
+      await on.getByLabel('To', { exact: true }).fill('2020-01-31');
+      await on.waitForURL(/search=AccessPolicy&to=2020-01-31/);
+      await on.reload();
+      await on.getByRole('button', { name: 'Clear the filter' }).click();
+      await on.getByText('shift books/reviews').waitFor();
+      expect((await on.getByLabel('To', { exact: true }).inputValue()) === '', 'the date is kept');
     },
   ],
   [

@@ -61,12 +61,45 @@ async function measure(act, rows) {
   }
 }
 
-async function pan() {
-  await page.mouse.move(500, 500);
-  await page.mouse.down();
-  for (let step = 0; step < ROUNDS * 4; step += 1)
-    await page.mouse.move(500 + 200 * Math.sin(step / 12), 500 + 120 * Math.cos(step / 9));
-  await page.mouse.up();
+/** Measures each kind of input on one level of the map. @param {string} name @param {string} query */
+async function measureMap(name, query) {
+  await page.goto(`${address}/topology${query}`);
+  const nodes = page.locator('.map-node');
+  await nodes.first().waitFor();
+  await page.waitForTimeout(1_500);
+  const row = `map of ${name}, ${await nodes.count()} nodes`;
+  await measure(
+    async () => {
+      for (let step = 0; step < ROUNDS * 2; step += 1) {
+        await page.mouse.move(650 + 350 * Math.sin(step / 3), 550 + 250 * Math.cos(step / 5));
+        if (step % 4 === 0) await page.mouse.wheel(0, step % 8 === 0 ? 200 : -200);
+        await page.waitForTimeout(30);
+      }
+    },
+    { [`${row}: point and scroll`]: () => true },
+  );
+  await page.mouse.move(0, 0);
+  await nodes.first().focus();
+  await measure(
+    async () => {
+      const keys = ['ArrowDown', 'ArrowRight', 'ArrowUp', 'ArrowLeft'];
+      for (let step = 0; step < ROUNDS; step += 1)
+        await page.keyboard.press(keys[Math.floor(step / 2) % 4] ?? '', { delay: 60 });
+    },
+    { [`${row}: an arrow key`]: () => true },
+  );
+  await measure(
+    async () => {
+      for (let round = 0; round < ROUNDS / 4; round += 1) {
+        await page.locator('.map-node[data-neighbour=false]').first().press('Enter');
+        await page.waitForTimeout(500);
+        await page.goBack();
+        await nodes.first().waitFor();
+        await page.waitForTimeout(500);
+      }
+    },
+    { [`${row}: go in and back`]: () => true },
+  );
 }
 
 async function heap() {
@@ -141,15 +174,24 @@ await measure(
   },
   { 'another tab of a service': (event) => event === 'keydown' },
 );
-await page.goto(`${address}/topology`);
-await page.locator('.map-cluster').first().waitFor();
-await page.waitForTimeout(1_500);
-await measure(pan, { [`pan the map of ${clusters} clusters`]: () => true });
-await page.goto(`${address}/topology?cluster=cluster-01&group=none`);
-await page.locator('.map-node').first().waitFor();
-await page.waitForTimeout(1_000);
-const drawn = await page.locator('.map-node').count();
-await measure(pan, { [`pan the map of one cluster, ${drawn} services`]: () => true });
+await measureMap('all clusters', '');
+await measureMap('one cluster', '?cluster=cluster-01');
+await measureMap('one namespace', '?namespace=team-001');
+await measureMap('one service', '?service=team-001/service-0001');
+await measureMap('all services', '?detail=services');
+await page.goto(`${address}/changes?by=all`);
+await page.locator('.change-row').first().waitFor();
+await measure(
+  async () => {
+    for (let round = 0; round < ROUNDS / 4; round += 1) {
+      await search.focus();
+      await page.keyboard.type(`cluster-0${round % 10}`, { delay: 60 });
+      await page.waitForTimeout(300);
+      await search.fill('');
+    }
+  },
+  { 'search the changes: a letter typed': () => true },
+);
 
 await page.goto(`${address}/services`);
 await page.locator('tbody tr').first().waitFor();

@@ -170,7 +170,13 @@ const checks = [
         .getByText(/^What to do: allow UDP or TCP/)
         .waitFor();
       await page.goto(`${demo.address}/topology`);
-      await page.getByRole('button', { name: /east → vms: no connection/ }).waitFor();
+      const problems = page.getByRole('complementary', { name: 'Problems' });
+      await problems
+        .getByRole('listitem')
+        .filter({ hasText: /east → vms.*Failing: no connection/ })
+        .waitFor();
+      await page.locator('.map-lane-link', { hasText: 'link to vms' }).first().waitFor();
+      await page.goto(`${demo.address}/topology?detail=clusters`);
       const [drawn, legend] = await Promise.all(
         ['.map-lines', '.map-lines-sample'].map((lines) =>
           page

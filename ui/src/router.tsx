@@ -44,9 +44,11 @@ export interface TopologySearch extends RangeSearch {
   cluster?: string;
   workspace?: string;
   level?: Level;
-  group?: 'workspace' | 'none';
+  namespace?: string;
+  /** `NAMESPACE/NAME` */
+  service?: string;
+  detail?: (typeof DETAILS)[number];
   show?: 'table';
-  node?: string;
 }
 export interface AccessSearch {
   search?: string;
@@ -65,6 +67,7 @@ function oneOf<T extends string>(value: unknown, options: readonly T[]): T | und
 
 const LEVELS = ['healthy', 'degraded', 'failing', 'idle', 'unknown', 'draining'] as const;
 const SERVICE_ACTS = ['shift', 'start-fault', 'stop-faults'] as const;
+const DETAILS = ['clusters', 'namespaces', 'services'] as const;
 export const SORTS = ['health', 'name', 'requests', 'errors'] as const;
 
 const root = createRootRoute({ component: Root, notFoundComponent: NotFound });
@@ -139,9 +142,10 @@ const topology = createRoute({
     cluster: text(search.cluster),
     workspace: text(search.workspace),
     level: oneOf(search.level, LEVELS),
-    group: oneOf(search.group, ['workspace', 'none'] as const),
+    namespace: text(search.namespace),
+    service: text(search.service),
+    detail: oneOf(search.detail, DETAILS),
     show: oneOf(search.show, ['table'] as const),
-    node: text(search.node),
     over: oneOf(search.over, RANGES),
   }),
   component: lazyRouteComponent(

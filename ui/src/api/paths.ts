@@ -45,5 +45,6 @@ export const views = {
   cluster: (name: string, over?: Range) =>
     viewPath(`clusters/${encodeURIComponent(name)}`, { over }),
   topology: (params: ViewParams) => viewPath('topology', params),
+  map: (params: ViewParams) => viewPath('map', params),
   changes: (params: ViewParams) => viewPath('changes', params),
 };

@@ -1,265 +1,246 @@
-// The topology map. React Flow provides panning, zooming and node rendering. This file connects it
-// to our own layout, edges and keyboard navigation.
+// The picture of the map: lanes, lines and nodes. It is one tab stop, and arrow keys walk it.
 
-import '@xyflow/react/dist/base.css';
+import { Link } from '@tanstack/react-router';
 import {
-  type Node,
-  ReactFlow,
-  ReactFlowProvider,
-  getViewportForBounds,
-  useReactFlow,
-  useStore,
-} from '@xyflow/react';
-import { type KeyboardEvent, useCallback, useEffect, useMemo, useRef, useState } from 'react';
-import type { Topology } from '../../api/views';
-import { EdgeLayer } from './edge-layer';
-import { mapBounds } from './edges';
-import { type Box, type Size, clusterId, layout } from './layout';
+  type KeyboardEvent,
+  type SyntheticEvent,
+  memo,
+  useEffect,
+  useLayoutEffect,
+  useMemo,
+  useRef,
+  useState,
+} from 'react';
+import type { MapEdge, MapView } from '../../api/views';
+import { HealthBadge } from '../../components/health-indicators';
+import { failures, perSecond } from '../../format';
+import { PROBLEM_LEVELS } from '../../health';
+import type { TopologySearch } from '../../router';
+import { route, withoutOverlaps } from './edges';
+import { type Lane, type Layout, layout } from './layout';
 import { nearest } from './navigation';
-import { NODE_TYPES, type Selection } from './nodes';
-import './topology.css';
+import { Node } from './nodes';
+import { mapLink } from './places';
 
-/** Above this many nodes, clusters are drawn collapsed until the user filters to one cluster. */
-export const NODES_DRAWN = 240;
-const ZOOM_FAR = 0.62;
-const ZOOM_MIN = 0.08;
-const ZOOM_FIT = 1.4;
+/** More lines than this are drawn faintly and without labels, until one of their nodes is active. */
+const CLEAR_LINES_MAX = 24;
+const LABEL_GUTTER_MIN = 60;
 
-function useSize(): [React.RefObject<HTMLDivElement | null>, Size] {
-  const box = useRef<HTMLDivElement>(null);
-  const [size, setSize] = useState<Size>({ width: 0, height: 0 });
-  useEffect(() => {
-    const element = box.current;
+function useWidth(): [React.RefObject<HTMLDivElement | null>, number] {
+  const frame = useRef<HTMLDivElement>(null);
+  const [width, setWidth] = useState(0);
+  useLayoutEffect(() => {
+    const element = frame.current;
     if (!element) return;
-    const observer = new ResizeObserver(() =>
-      setSize({ width: element.clientWidth, height: element.clientHeight }),
-    );
+    setWidth(element.clientWidth);
+    const observer = new ResizeObserver(() => setWidth(element.clientWidth));
     observer.observe(element);
     return () => observer.disconnect();
   }, []);
-  return [box, size];
+  return [frame, width];
 }
 
-interface Props {
-  topology: Topology;
-  selected?: string;
-  onSelect: (id: string | undefined) => void;
-  onOpen: (id: string) => void;
+function itemOf({ target }: SyntheticEvent): string | undefined {
+  return (target as Element).closest('[data-item]')?.getAttribute('data-item') ?? undefined;
 }
 
-function MapCanvas({ topology, selected, onSelect, onOpen }: Props) {
-  const [box, size] = useSize();
-  const { setCenter, setViewport, getZoom, zoomIn, zoomOut } = useReactFlow();
-  const isFar = useStore((state) => state.transform[2] < ZOOM_FAR);
-  const count = topology.clusters.reduce((sum, { nodes }) => sum + nodes.length, 0);
-  const isCollapsed = count > NODES_DRAWN;
+export const Graph = memo(function Graph({
+  map,
+  here,
+  onUp,
+}: {
+  map: MapView;
+  /** What `map` is the answer to. */
+  here: TopologySearch;
+  onUp: () => void;
+}) {
+  const [frame, width] = useWidth();
+  const [pointed, setActive] = useState<string>();
   const [focused, setFocused] = useState<string>();
-
-  const shape = JSON.stringify([
-    topology.clusters.map(({ name, nodes }) => [name, nodes.map(({ id }) => id)]),
-    isCollapsed
-      ? []
-      : topology.edges
-          .filter((edge) => edge.fromCluster === edge.toCluster)
-          .map(({ from, to }) => [from, to])
-          .sort(),
-  ]);
-  const isPortrait = size.width < size.height;
+  const isOneService = here.service !== undefined;
   const placed = useMemo(
-    () =>
-      layout(
-        topology.clusters.map(({ name, nodes }) => ({
-          cluster: name,
-          nodes: isCollapsed ? [] : nodes.map(({ id }) => id),
-          edges: isCollapsed
-            ? []
-            : topology.edges
-                .filter((edge) => edge.fromCluster === name && edge.toCluster === name)
-                .map(({ from, to }): [string, string] => [from, to]),
-        })),
-        size.width === 0 ? { width: 1400, height: 800 } : size,
-        // Lay out again when the graph or the aspect ratio changes, but not on a small resize.
-      ),
-    [shape, isPortrait, Math.round((size.width / Math.max(1, size.height)) * 2)],
+    () => (width === 0 ? undefined : layout(map, width, isOneService)),
+    [map, width, isOneService],
   );
-
-  const linkShape = topology.links.map(({ from, to }) => `${from}→${to}`).join();
-  const fit = useCallback(() => {
-    const links = linkShape.split(',').map((link) => link.split('→'));
-    const bounds = mapBounds(
-      placed,
-      isCollapsed ? [] : links.map(([from = '', to = '']) => ({ from, to })),
-    );
-    void setViewport(
-      getViewportForBounds(bounds, size.width, size.height, ZOOM_MIN, ZOOM_FIT, 0.04),
-    );
-  }, [placed, linkShape, isCollapsed, size.width, size.height, setViewport]);
-
-  const focusTargets = useMemo<Box[]>(
-    () => [
-      ...placed.nodes,
-      ...placed.clusters.map((one) => ({
-        ...one,
-        id: clusterId(one.id),
-        height: isCollapsed ? one.height : 40,
-        width: isCollapsed ? one.width : Math.min(one.width, 170),
-      })),
-    ],
-    [placed, isCollapsed],
+  const nodes = useMemo(() => new Map(map.nodes.map((node) => [node.id, node])), [map]);
+  const tabStop = focused !== undefined && nodes.has(focused) ? focused : map.nodes[0]?.id;
+  const active = pointed !== undefined && nodes.has(pointed) ? pointed : undefined;
+  const near = new Set(
+    map.edges.flatMap(({ from, to }) => (from === active || to === active ? [from, to] : [])),
   );
-  const tabStop = focusTargets.some(({ id }) => id === (focused ?? selected))
-    ? (focused ?? selected)
-    : focusTargets[0]?.id;
-  const neighbours = useMemo(
-    () =>
-      new Set(
-        topology.edges.flatMap((edge) =>
-          edge.from === selected ? [edge.to] : edge.to === selected ? [edge.from] : [],
-        ),
-      ),
-    [topology, selected],
-  );
-  const neighboursKey = [...neighbours].sort().join();
-  const selection = useMemo<Selection>(
-    () => ({ selected, neighbours, focused: tabStop, onSelect, onOpen }),
-    [selected, neighboursKey, tabStop, onSelect, onOpen],
-  );
+  const lanes = new Set(placed?.lanes.filter((it) => it.isCluster).map(({ title }) => title));
 
-  const nodes = useMemo<Node[]>(() => {
-    const boxes = new Map(placed.clusters.map((one) => [one.id, one]));
-    const items = new Map(placed.nodes.map((one) => [one.id, one]));
-    return topology.clusters.flatMap((cluster) => {
-      const at = boxes.get(cluster.name);
-      if (!at) return [];
-      const own = {
-        id: clusterId(cluster.name),
-        type: 'cluster',
-        position: { x: at.x, y: at.y },
-        width: at.width,
-        height: at.height,
-        zIndex: 0,
-        data: { cluster, selection, isCollapsed },
-      };
-      if (isCollapsed) return [own];
-      return [
-        own,
-        ...cluster.nodes.flatMap((node) => {
-          const place = items.get(node.id);
-          return place
-            ? [
-                {
-                  id: node.id,
-                  type: 'item',
-                  position: { x: place.x, y: place.y },
-                  width: place.width,
-                  height: place.height,
-                  zIndex: 2,
-                  data: { node, cluster: cluster.name, selection },
-                },
-              ]
-            : [];
-        }),
-      ];
-    });
-  }, [topology, placed, selection, isCollapsed]);
-
+  const focus = (id: string | undefined) =>
+    frame.current?.querySelector<HTMLElement>(`[data-item="${id}"]`)?.focus();
+  // A step by keyboard removes the node that has the focus.
+  const isStepping = useRef(false);
   useEffect(() => {
-    if (size.width === 0) return;
-    const frame = requestAnimationFrame(fit);
-    return () => cancelAnimationFrame(frame);
-  }, [fit, size.width]);
+    if (isStepping.current && document.activeElement === document.body) focus(tabStop);
+    isStepping.current = false;
+  }, [here]);
 
   const onKeyDown = (event: KeyboardEvent) => {
-    const here = (event.target as Element).closest('[data-item]')?.getAttribute('data-item');
-    if (event.key === 'Escape') return onSelect(undefined);
-    if (here == null) return;
-    if (event.key === 'Enter') onOpen(here);
-    else if (event.key === ' ') onSelect(selected === here ? undefined : here);
-    else {
-      const next = nearest(focusTargets, here, event.key);
-      if (next === undefined) return;
-      setFocused(next);
-      const place = focusTargets.find(({ id }) => id === next)!;
-      if (!isInView(box.current, next))
-        void setCenter(place.x + place.width / 2, place.y + place.height / 2, { zoom: getZoom() });
-      requestAnimationFrame(() =>
-        box.current
-          ?.querySelector<HTMLElement>(`[data-item="${CSS.escape(next)}"]`)
-          ?.focus({ preventScroll: true }),
-      );
-    }
+    const item = itemOf(event);
+    if (item === undefined || event.altKey || event.ctrlKey || event.metaKey) return;
+    isStepping.current = event.key === 'Enter' || event.key === 'Escape';
+    if (event.key === 'Escape') return onUp();
+    if (!event.key.startsWith('Arrow')) return;
     event.preventDefault();
-    event.stopPropagation();
+    focus(nearest(placed?.boxes ?? [], item, event.key) ?? item);
   };
 
   return (
     <div
+      ref={frame}
       className="map"
-      data-far={isFar}
       role="group"
-      aria-label={`Map: ${topology.sentence}. Arrows move, Enter opens, Space selects.`}
+      aria-label={`Map of ${map.sentence}. Arrows move, Enter goes in, Escape goes back out.`}
+      style={{ height: placed?.height }}
       onKeyDown={onKeyDown}
+      onPointerOver={(event) => setActive(itemOf(event))}
+      onPointerLeave={() => setActive(undefined)}
+      onFocus={(event) => {
+        setActive(itemOf(event));
+        setFocused(itemOf(event));
+      }}
+      onBlur={() => setActive(undefined)}
     >
-      <div ref={box} className="map-canvas">
-        {' '}
-        <ReactFlow
-          nodes={nodes}
-          edges={[]}
-          nodeTypes={NODE_TYPES}
-          minZoom={ZOOM_MIN}
-          maxZoom={2}
-          nodesDraggable={false}
-          nodesConnectable={false}
-          nodesFocusable={false}
-          edgesFocusable={false}
-          elementsSelectable={false}
-          disableKeyboardA11y
-          zoomOnDoubleClick={false}
-          preventScrolling
-          panOnScroll={false}
-          onPaneClick={() => onSelect(undefined)}
-          role="presentation"
-        >
-          <EdgeLayer
-            topology={topology}
-            placed={placed}
-            selected={selected}
-            isCollapsed={isCollapsed}
-          />
-        </ReactFlow>
-      </div>
-      <div className="map-tools">
-        <button type="button" aria-label="Zoom in" onClick={() => void zoomIn()}>
-          +
-        </button>
-        <button type="button" aria-label="Zoom out" onClick={() => void zoomOut()}>
-          −
-        </button>
-        <button type="button" aria-label="Fit to screen" title="Fit to screen" onClick={fit}>
-          ⤢
-        </button>
+      {placed?.lanes.map((lane) => (
+        <LaneBox key={`${lane.isCluster}/${lane.title}`} lane={lane} map={map} here={here} />
+      ))}
+      {placed && <Lines map={map} placed={placed} active={active} />}
+      {placed?.boxes.map(({ id, x, y, width, height }) => {
+        const node = nodes.get(id)!;
+        return (
+          <div
+            key={id}
+            className="map-place"
+            data-near={near.has(id)}
+            style={{ left: x, top: y, width, height }}
+          >
+            <Node
+              node={node}
+              here={here}
+              isInLane={lanes.has(node.cluster)}
+              isTabStop={id === tabStop}
+            />
+          </div>
+        );
+      })}
+    </div>
+  );
+});
+
+const LaneBox = memo(function LaneBox({
+  lane,
+  map,
+  here,
+}: {
+  lane: Lane;
+  map: MapView;
+  here: TopologySearch;
+}) {
+  const cluster = lane.isCluster ? map.clusters.find(({ name }) => name === lane.title) : undefined;
+  const links = map.links.filter(
+    ({ from, level }) => from === cluster?.name && PROBLEM_LEVELS.has(level),
+  );
+  return (
+    <div
+      className="map-lane"
+      data-level={cluster?.level}
+      style={{ top: lane.y, height: lane.height }}
+    >
+      <div className="map-lane-head">
+        {cluster ? (
+          <>
+            <Link
+              {...mapLink({ over: here.over, cluster: cluster.name })}
+              tabIndex={-1}
+              className="map-lane-name"
+            >
+              <HealthBadge level={cluster.level} text={cluster.name} />
+            </Link>
+            <small title={cluster.text}>{cluster.text}</small>
+          </>
+        ) : (
+          lane.title !== '' && <span className="eyebrow">{lane.title}</span>
+        )}
+        {links.map(({ to, level, text }) => (
+          <span key={to} className="map-lane-link" title={text}>
+            <HealthBadge level={level} text={`link to ${to}`} />
+          </span>
+        ))}
       </div>
     </div>
   );
+});
+
+function labelText({ level, rates, text }: MapEdge, isLink: boolean): string | undefined {
+  if (isLink)
+    return level === 'healthy' && rates ? `${perSecond(rates.requestsPerSecond)} · ${text}` : text;
+  if (!rates) return undefined;
+  if (rates.errors > 0) return failures(rates);
+  return rates.refused === rates.requests && rates.refused > 0
+    ? 'refused'
+    : perSecond(rates.requestsPerSecond);
 }
 
-function isInView(map: HTMLElement | null, id: string): boolean {
-  const item = map?.querySelector(`[data-item="${CSS.escape(id)}"]`)?.getBoundingClientRect();
-  const frame = map?.getBoundingClientRect();
+function Lines({ map, placed, active }: { map: MapView; placed: Layout; active?: string }) {
+  const lines = useMemo(() => {
+    const boxes = new Map(placed.boxes.map((box) => [box.id, box]));
+    const clusters = new Map(map.nodes.map(({ id, cluster }) => [id, cluster]));
+    return map.edges.map((edge) => ({
+      edge,
+      id: `${edge.from} ${edge.to}`,
+      isRemote: clusters.get(edge.from) !== clusters.get(edge.to),
+      ...route(boxes.get(edge.from)!, boxes.get(edge.to)!, placed.gutter),
+    }));
+  }, [map, placed]);
+  const isCrowded = lines.length > CLEAR_LINES_MAX;
+  const own = lines.filter(({ edge }) => edge.from === active || edge.to === active);
+  const isRing = placed.gutter === 0;
+  const hasRoom = !isCrowded && (isRing || placed.gutter >= LABEL_GUTTER_MIN);
+  const labelled = own.length > 0 ? own : hasRoom ? lines : [];
+  const width = ({ rates }: MapEdge) =>
+    1.3 + Math.min(1.7, 0.6 * Math.log10(1 + (rates?.requestsPerSecond ?? 0)));
   return (
-    item !== undefined &&
-    frame !== undefined &&
-    item.left >= frame.left &&
-    item.right <= frame.right &&
-    item.top >= frame.top &&
-    item.bottom <= frame.bottom
-  );
-}
-
-export default function Graph(props: Props) {
-  return (
-    <ReactFlowProvider>
-      <MapCanvas {...props} />
-    </ReactFlowProvider>
+    <div aria-hidden="true">
+      <svg className="map-lines" data-crowded={isCrowded} data-active={own.length > 0}>
+        <marker
+          id="arrow"
+          viewBox="0 0 8 8"
+          refX="7"
+          refY="4"
+          markerWidth="9"
+          markerHeight="9"
+          markerUnits="userSpaceOnUse"
+          orient="auto"
+        >
+          <path d="M0,0.5L8,4L0,7.5Z" />
+        </marker>
+        {/* The worst come first, and belong on top. */}
+        {[...lines].reverse().map((line) => (
+          <path
+            key={line.id}
+            d={line.d}
+            data-level={line.edge.level}
+            data-remote={line.isRemote}
+            data-strong={own.includes(line)}
+            strokeWidth={width(line.edge)}
+            markerEnd="url(#arrow)"
+          />
+        ))}
+      </svg>
+      {withoutOverlaps(labelled).map(({ id, edge, label }) => (
+        <span
+          key={id}
+          className="map-label"
+          data-level={edge.level}
+          style={{ left: label.x, top: label.y }}
+        >
+          {labelText(edge, isRing)}
+        </span>
+      ))}
+    </div>
   );
 }

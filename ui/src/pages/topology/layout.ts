@@ -1,44 +1,52 @@
-// Lays out the map. Cluster boxes form a grid that suits the screen's aspect ratio. Inside a box,
-// services form layers from callers to callees. The layout is deterministic.
+// Lays out the map on a grid as wide as the page, so that text keeps its size. Each cluster is a
+// lane, and calls run from left to right through all lanes. The layout is deterministic.
 
-export interface Size {
-  width: number;
-  height: number;
-}
+import type { MapNode, MapView } from '../../api/views';
+import { LEVELS_WORST_FIRST, PROBLEM_LEVELS } from '../../health';
+
 export interface Point {
   x: number;
   y: number;
 }
-export interface Box extends Point, Size {
+export interface Box extends Point {
   id: string;
-}
-
-export interface Layout {
-  /** The space between cluster boxes, where the links run. */
-  gutter: number;
-  clusters: Box[];
-  nodes: (Box & { cluster: string })[];
   width: number;
   height: number;
 }
-export interface ClusterGraph {
-  cluster: string;
-  nodes: string[];
-  edges: [string, string][];
+export interface Lane {
+  /** Empty for a lane without a heading. */
+  title: string;
+  isCluster: boolean;
+  y: number;
+  height: number;
+}
+export interface Layout {
+  lanes: Lane[];
+  boxes: Box[];
+  height: number;
+  /** The space between columns, where lines run. Zero in a ring, whose lines are straight. */
+  gutter: number;
 }
 
-export const NODE: Size = { width: 200, height: 56 };
-const GAP_X = 36;
-const GAP_Y = 10;
-const PADDING = 16;
-const TITLE = 46;
-/** Wide where labels must fit, narrow where there are many boxes. */
-export const GUTTER = 132;
-export const GUTTER_OF_MANY = 64;
-const MANY = 12;
-const EMPTY: Size = { width: 260, height: 74 };
-/** Taller columns are wrapped, so that a box keeps a shape that fits a screen. */
-const ROWS_MIN = 4;
+interface Group extends Pick<Lane, 'title' | 'isCluster'> {
+  nodes: MapNode[];
+}
+/** A row of the grid, with a hole where a column has no node. */
+type Row = (MapNode | undefined)[];
+
+export const ROW_GAP = 18;
+const NODE_HEIGHT = 62;
+const NODE_WIDTH = { min: 144, max: 216 };
+const LANE_TITLE = 42;
+const LANE_GAP = 10;
+/** With more clusters, most lanes would hold a single node. */
+const LANES_MAX = 4;
+/** How much longer than a plain grid the picture may get by following the calls. */
+const EXTRA_ROWS_MAX = 5;
+/** More groups than this move closer together, and leave no room for labels. */
+const DENSE_MIN = 40;
+const RING_MAX = 6;
+const PHONE_WIDTH = 600;
 
 /**
  * Gives each node a layer: its longest path from a root. The edge that closes a cycle is ignored.
@@ -82,117 +90,142 @@ export function layers(ids: string[], edges: [string, string][]): Map<string, nu
   return depth;
 }
 
-/** Splits a cluster's nodes into columns of limited height. Nodes without edges come last. */
-export function columns(ids: string[], edges: [string, string][]): string[][] {
-  const touched = new Set(edges.flat());
-  const joined = ids.filter((id) => touched.has(id));
-  const alone = ids.filter((id) => !touched.has(id));
-  const rows = Math.max(ROWS_MIN, Math.ceil(Math.sqrt(ids.length * 2.6)));
-  const depth = layers(joined, edges);
-  const deepest = Math.max(-1, ...depth.values());
-  const found: string[][] = [];
-  for (let layer = 0; layer <= deepest; layer += 1) {
-    const members = joined.filter((id) => depth.get(id) === layer);
-    for (let start = 0; start < members.length; start += rows)
-      found.push(members.slice(start, start + rows));
-  }
-  const last = found[found.length - 1];
-  while (
-    last &&
-    found.length > 1 &&
-    alone.length > 0 &&
-    last.length < rows &&
-    alone.length <= rows - last.length
-  )
-    last.push(alone.shift()!);
-  for (let start = 0; start < alone.length; start += rows)
-    found.push(alone.slice(start, start + rows));
-  return found;
+function chunks(nodes: MapNode[], columns: number): Row[] {
+  const count = Math.ceil(nodes.length / columns);
+  return Array.from({ length: count }, (_, row) => nodes.slice(row * columns, (row + 1) * columns));
 }
 
-function layoutCluster(graph: ClusterGraph): { size: Size; nodes: Box[] } {
-  if (graph.nodes.length === 0) return { size: EMPTY, nodes: [] };
-  const found = columns(graph.nodes, graph.edges);
-  const tallest = Math.max(...found.map((column) => column.length));
-  const height = tallest * NODE.height + (tallest - 1) * GAP_Y;
-  const nodes = found.flatMap((column, x) => {
-    const used = column.length * NODE.height + (column.length - 1) * GAP_Y;
-    return column.map((id, y) => ({
-      id,
-      ...NODE,
-      x: PADDING + x * (NODE.width + GAP_X),
-      y: TITLE + (height - used) / 2 + y * (NODE.height + GAP_Y),
-    }));
-  });
-  const width = found.length * NODE.width + (found.length - 1) * GAP_X;
-  return {
-    size: { width: Math.max(EMPTY.width, width + 2 * PADDING), height: height + TITLE + PADDING },
-    nodes,
-  };
+function hasProblem({ level }: MapNode): boolean {
+  return level != null && PROBLEM_LEVELS.has(level);
 }
 
-/** Arranges boxes in a grid of `count` columns, each as wide as its widest box. */
-function place(sizes: Size[], count: number, gutter: number): { points: Point[]; size: Size } {
-  const widths = Array.from({ length: count }, (_, column) =>
-    Math.max(
-      0,
-      ...sizes.filter((_size, index) => index % count === column).map((size) => size.width),
-    ),
+/** Nodes with calls stand in their columns. The others follow, unless they have a problem. */
+function flowRows(nodes: MapNode[], columnOf: Map<string, number>, columns: number): Row[] {
+  const stacks = Array.from({ length: columns }, (_, column) =>
+    nodes.filter(({ id }) => columnOf.get(id) === column),
   );
-  const points: Point[] = [];
-  let y = 0;
-  for (let start = 0; start < sizes.length; start += count) {
-    const row = sizes.slice(start, start + count);
-    const height = Math.max(...row.map((size) => size.height));
-    row.forEach((size, column) => {
-      const left = widths.slice(0, column).reduce((sum, width) => sum + width + gutter, 0);
-      points.push({
-        x: left + (widths[column]! - size.width) / 2,
-        y: y + (height - size.height) / 2,
-      });
-    });
-    y += height + gutter;
-  }
-  const width = widths.reduce((sum, one) => sum + one, 0) + gutter * (count - 1);
-  return { points, size: { width, height: y - gutter } };
+  const tallest = Math.max(...stacks.map((stack) => stack.length));
+  const loose = nodes.filter(({ id }) => !columnOf.has(id));
+  if (tallest === 0) return chunks(loose, columns);
+  const urgent = loose.filter(hasProblem);
+  const rows = Array.from({ length: tallest }, (_, row) =>
+    stacks.map((stack) => stack[row] ?? urgent.shift()),
+  );
+  const calm = loose.filter((node) => !hasProblem(node));
+  return [...chunks(urgent, columns), ...rows, ...chunks(calm, columns)];
 }
 
-/** Lays out the map, choosing the column count that allows the largest zoom on this screen. */
-export function layout(graphs: ClusterGraph[], screen: Size): Layout {
-  if (graphs.length === 0) return { clusters: [], nodes: [], width: 0, height: 0, gutter: GUTTER };
-  const gutter = graphs.length > MANY ? GUTTER_OF_MANY : GUTTER;
-  const boxes = graphs.map(layoutCluster);
-  const sizes = boxes.map(({ size }) => size);
-  let best: { points: Point[]; size: Size; scale: number } | undefined;
-  for (let count = 1; count <= graphs.length; count += 1) {
-    const placed = place(sizes, count, gutter);
-    const scale = Math.min(
-      screen.width / (placed.size.width + gutter),
-      screen.height / (placed.size.height + gutter),
-    );
-    if (!best || scale > best.scale * 1.02) best = { ...placed, scale };
-  }
-  const { points, size } = best!;
-  return {
-    ...size,
-    gutter,
-    clusters: graphs.map((graph, index) => ({
-      id: graph.cluster,
-      ...points[index]!,
-      ...sizes[index]!,
-    })),
-    nodes: graphs.flatMap((graph, index) =>
-      boxes[index]!.nodes.map((node) => ({
-        ...node,
-        cluster: graph.cluster,
-        x: node.x + points[index]!.x,
-        y: node.y + points[index]!.y,
-      })),
-    ),
+/** 0 for a neighbour that calls, 1 for what is selected, 2 for a neighbour that is only called. */
+function sides({ nodes, edges }: MapView): Map<string, number> {
+  const callers = new Set(edges.map(({ from }) => from));
+  return new Map(
+    nodes.map(({ id, isNeighbour }) => [id, !isNeighbour ? 1 : callers.has(id) ? 0 : 2]),
+  );
+}
+
+function byCalls({ nodes, edges }: MapView, columns: number): Map<string, number> {
+  const pairs = edges.map(({ from, to }): [string, string] => [from, to]).sort();
+  const touched = new Set(pairs.flat());
+  const ids = nodes.map(({ id }) => id).filter((id) => touched.has(id));
+  const depths = [...layers(ids.sort(), pairs)];
+  return new Map(depths.map(([id, depth]) => [id, Math.min(depth, columns - 1)]));
+}
+
+/** A lane for each cluster, those with problems first; undefined if there are too many. */
+function clusterGroups({ detail, clusters, nodes }: MapView): Group[] | undefined {
+  const closed = nodes.filter(({ kind }) => kind === 'cluster');
+  const open = clusters.filter(({ name }) => !closed.some(({ cluster }) => cluster === name));
+  if (detail === 'clusters' || open.length > LANES_MAX) return undefined;
+  const groups = open.map(({ name }) => ({
+    title: name,
+    isCluster: true,
+    nodes: nodes.filter(({ cluster }) => cluster === name),
+  }));
+  // The nodes are in order of urgency.
+  const rank = (group: Group) => {
+    const worst = group.nodes.find((node) => hasProblem(node) && !node.isNeighbour)?.level;
+    if (worst) return LEVELS_WORST_FIRST.indexOf(worst);
+    return LEVELS_WORST_FIRST.length + Number(group.nodes.every((node) => node.isNeighbour));
   };
+  groups.sort((a, b) => rank(a) - rank(b));
+  if (closed.length === 0) return groups;
+  return [...groups, { title: 'Other clusters', isCluster: false, nodes: closed }];
 }
 
-/** The node ID of a cluster's box. */
-export function clusterId(name: string): string {
-  return `@${name}`;
+/** What is selected, and then its neighbours. */
+function sideGroups(map: MapView): Group[] {
+  const side = sides(map);
+  const group = (title: string, wanted: number) => ({
+    title,
+    isCluster: false,
+    nodes: map.nodes.filter(({ id }) => side.get(id) === wanted),
+  });
+  const groups = [group('', 1), group('Called by', 0), group('Calls', 2)];
+  return groups.filter(({ nodes }) => nodes.length > 0);
+}
+
+function arrange(map: MapView, columns: number, isOneService: boolean): [Group, Row[]][] {
+  const lanes = clusterGroups(map);
+  const inGrid = (groups: Group[]) =>
+    groups.map((group): [Group, Row[]] => [group, chunks(group.nodes, columns)]);
+  if (map.detail === 'clusters' || (isOneService && columns < 3)) return inGrid(sideGroups(map));
+  if (columns < 3) return inGrid(lanes ?? sideGroups(map));
+  const columnOf = isOneService ? sides(map) : byCalls(map, columns);
+  const flow = (lanes ?? [{ title: '', isCluster: false, nodes: map.nodes }]).map(
+    (group): [Group, Row[]] => [group, flowRows(group.nodes, columnOf, columns)],
+  );
+  const rows = flow.reduce((sum, [, { length }]) => sum + length, 0);
+  const fits = rows <= Math.ceil(map.nodes.length / columns) + EXTRA_ROWS_MAX;
+  return isOneService || fits ? flow : inGrid(lanes ?? sideGroups(map));
+}
+
+/** A few clusters stand in a ring, so that every link is a straight line. */
+function ring(nodes: MapNode[], width: number): Layout {
+  const size = { width: Math.min(NODE_WIDTH.max, width / 3.6), height: NODE_HEIGHT };
+  const height = nodes.length === 2 ? 240 : 560;
+  const start = nodes.length === 2 ? Math.PI : -Math.PI / 2;
+  const boxes = nodes.map(({ id }, index) => {
+    const angle = start + (2 * Math.PI * index) / nodes.length;
+    const x = ((width - size.width) / 2) * (1 + 0.93 * Math.cos(angle));
+    const y = ((height - size.height) / 2) * (1 + 0.85 * Math.sin(angle));
+    return { id, ...size, x: Math.round(x), y: Math.round(y) };
+  });
+  const bottom = Math.max(...boxes.map(({ y }) => y)) + Math.min(...boxes.map(({ y }) => y));
+  const lane = { title: '', isCluster: false, y: 0, height: bottom + NODE_HEIGHT };
+  return { lanes: [lane], boxes, height: lane.height, gutter: 0 };
+}
+
+/** With `isOneService`, the columns are its callers, the service, and what it calls. */
+export function layout(map: MapView, width: number, isOneService: boolean): Layout {
+  const isPhone = width < PHONE_WIDTH;
+  const count = map.nodes.length;
+  if (map.detail === 'clusters' && count > 1 && count <= RING_MAX && !isPhone)
+    return ring(map.nodes, width);
+  const isDense = count > DENSE_MIN && map.detail !== 'services';
+  const [margin, gutterMin] = isPhone ? [10, 32] : isDense ? [24, 36] : [28, 72];
+  const inner = width - 2 * margin;
+  const most = Math.max(2, Math.floor((inner + gutterMin) / (NODE_WIDTH.min + gutterMin)));
+  const columns = isOneService ? Math.min(3, most) : most;
+  const nodeWidth = Math.floor(Math.min(NODE_WIDTH.max, (inner + gutterMin) / columns - gutterMin));
+  const gutter = (inner - columns * nodeWidth) / (columns - 1);
+  const placed: Layout = { lanes: [], boxes: [], height: 0, gutter };
+  for (const [{ title, isCluster }, rows] of arrange(map, columns, isOneService)) {
+    const y = placed.lanes.length === 0 ? 0 : placed.height + LANE_GAP;
+    const top = y + (title === '' ? ROW_GAP : LANE_TITLE);
+    rows.forEach((row, index) =>
+      row.forEach((node, column) => {
+        if (!node) return;
+        placed.boxes.push({
+          id: node.id,
+          x: Math.round(margin + column * (nodeWidth + gutter)),
+          y: top + index * (NODE_HEIGHT + ROW_GAP),
+          width: nodeWidth,
+          height: NODE_HEIGHT,
+        });
+      }),
+    );
+    placed.height = top + rows.length * (NODE_HEIGHT + ROW_GAP);
+    placed.lanes.push({ title, isCluster, y, height: placed.height - y });
+  }
+  return placed;
 }

@@ -1,122 +1,95 @@
-// The nodes of the topology map: a box per cluster, and the services or workspaces inside it.
-import type { Node, NodeProps } from '@xyflow/react';
-import { type ReactNode, memo } from 'react';
-import type { Level, TopoCluster, TopoNode } from '../../api/views';
+// A node of the map: a link that leads one step further down.
+import { Link } from '@tanstack/react-router';
+import { memo } from 'react';
+import type { MapNode } from '../../api/views';
 import { HealthBar, HealthIcon } from '../../components/health-indicators';
-import { failures, milliseconds, perSecond } from '../../format';
-import { LEVEL_LABELS, proportionsText } from '../../health';
-import { clusterId } from './layout';
+import { count, failures, milliseconds, perSecond } from '../../format';
+import { LEVEL_LABELS, total } from '../../health';
+import type { TopologySearch } from '../../router';
+import { fullName, nodeLink, nodeName } from './places';
 
-export interface Selection {
-  selected?: string;
-  neighbours: ReadonlySet<string>;
-  focused?: string;
-  onSelect: (id: string | undefined) => void;
-  onOpen: (id: string) => void;
-}
-type ClusterNode = Node<
-  { cluster: TopoCluster; selection: Selection; isCollapsed: boolean },
-  'cluster'
->;
-type ItemNode = Node<{ node: TopoNode; cluster: string; selection: Selection }, 'item'>;
+export const KIND_NAMES: Record<MapNode['kind'], string> = {
+  cluster: 'Cluster',
+  namespace: 'Namespace',
+  service: 'Service',
+  gateway: 'Edge gateway',
+  workload: 'Workload',
+  callers: 'Not identified',
+};
 
-function Pressable({
-  id,
-  selection,
-  className,
-  level,
-  children,
-}: {
-  id: string;
-  selection: Selection;
-  className: string;
-  level: Level;
-  children: ReactNode;
-}) {
-  return (
-    <div
-      className={className}
-      role="button"
-      data-item={id}
-      data-level={level}
-      aria-pressed={selection.selected === id}
-      data-near={selection.neighbours.has(id)}
-      tabIndex={selection.focused === id ? 0 : -1}
-      onClick={(event) => {
-        event.stopPropagation();
-        selection.onSelect(id);
-      }}
-      onDoubleClick={() => selection.onOpen(id)}
-    >
-      {children}
-    </div>
-  );
-}
-
-function VisuallyHidden({ children }: { children: ReactNode }) {
-  return <span className="visually-hidden">{children}</span>;
-}
-
-const Cluster = memo(function Cluster({
-  data: { cluster, selection, isCollapsed },
-}: NodeProps<ClusterNode>) {
-  return (
-    <Pressable
-      id={clusterId(cluster.name)}
-      selection={selection}
-      className="map-cluster"
-      level={cluster.level}
-    >
-      <div className="map-cluster-title">
-        <HealthIcon level={cluster.level} />
-        <VisuallyHidden>Cluster </VisuallyHidden>
-        <strong>{cluster.name}</strong>
-        <VisuallyHidden>, {LEVEL_LABELS[cluster.level]}, </VisuallyHidden>
-        <small>{cluster.text}</small>
-        {!isCollapsed && (
-          <VisuallyHidden>, services: {proportionsText(cluster.services)}</VisuallyHidden>
-        )}
-      </div>
-      {isCollapsed && <HealthBar of={cluster.services} hasCounts={false} />}
-    </Pressable>
-  );
-});
-
-const Item = memo(function Item({ data: { node, cluster, selection } }: NodeProps<ItemNode>) {
-  const { rates } = node;
-  return (
-    <Pressable
-      id={node.id}
-      selection={selection}
-      className={rates?.requests ? 'map-node map-node-busy' : 'map-node'}
-      level={node.level}
-    >
-      <HealthIcon level={node.level} />
-      <b title={node.label}>
-        {node.gateway == null && (
-          <VisuallyHidden>{node.kind === 'workspace' ? 'Workspace' : 'Service'} </VisuallyHidden>
-        )}
-        {node.name ?? node.label}
-        <VisuallyHidden>
-          {' '}
-          in {cluster}, {LEVEL_LABELS[node.level]},{' '}
-        </VisuallyHidden>
-      </b>
-      {node.kind === 'workspace' && <HealthBar of={node.services} hasCounts={false} />}
-      <small>
-        {node.gateway != null && 'edge gateway · '}
-        {rates ? perSecond(rates.requestsPerSecond) : 'no traffic data'}
-        {rates && rates.errorShare > 0 && (
-          <span className={node.level === 'healthy' ? undefined : 'bad'}> · {failures(rates)}</span>
-        )}
-        {rates &&
-          rates.errorShare === 0 &&
-          rates.p95Ms != null &&
-          ` · ${milliseconds(rates.p95Ms)}`}
-        {node.namespace != null && !rates?.errorShare && ` · ${node.namespace}`}
+/** The last line: the most important thing that there is to say. */
+function Status({ node: { kind, rates, text, services, level } }: { node: MapNode }) {
+  const all = total(services);
+  if (kind === 'cluster' || kind === 'namespace') {
+    const worst = (['failing', 'degraded', 'unknown'] as const).find((it) => services[it] > 0);
+    if (worst)
+      return (
+        <small data-level={worst}>
+          {count(services[worst])} of {count(all)} {worst}
+        </small>
+      );
+  }
+  if (text != null && !rates?.errors) return <small data-level={level}>{text}</small>;
+  const size = kind !== 'service' && all > 0 && `${count(all)} service${all === 1 ? '' : 's'}`;
+  if (!rates?.requests) return <small>{size || (rates ? 'no calls' : 'no traffic data')}</small>;
+  const rate = perSecond(rates.requestsPerSecond);
+  if (rates.errors > 0)
+    return (
+      <small data-level={level === 'healthy' ? undefined : level}>
+        {rate} · {failures(rates)}
       </small>
-    </Pressable>
+    );
+  const more = size || (rates.p95Ms != null && milliseconds(rates.p95Ms));
+  return <small>{more ? `${rate} · ${more}` : rate}</small>;
+}
+
+export const Node = memo(function Node({
+  node,
+  here,
+  isInLane,
+  isTabStop,
+}: {
+  node: MapNode;
+  here: TopologySearch;
+  /** Whether the heading above it names its cluster. */
+  isInLane: boolean;
+  isTabStop: boolean;
+}) {
+  const { kind, level, services } = node;
+  const isGroup = kind === 'cluster' || kind === 'namespace';
+  const place = [
+    !isInLane && kind !== 'cluster' && node.cluster,
+    !isGroup && (isInLane || node.namespace !== here.namespace) && node.namespace,
+    isInLane && (kind === 'gateway' || kind === 'workload' || kind === 'callers')
+      ? KIND_NAMES[kind].toLowerCase()
+      : undefined,
+  ].filter(Boolean);
+  return (
+    <Link
+      {...nodeLink(node, here)}
+      preload={false}
+      className="map-node"
+      data-item={node.id}
+      data-level={level ?? undefined}
+      data-busy={!isGroup && Boolean(node.rates?.requests)}
+      data-neighbour={node.isNeighbour}
+      title={[fullName(node), node.text].filter(Boolean).join(': ')}
+      tabIndex={isTabStop ? 0 : -1}
+    >
+      <span className="map-node-name">
+        {level != null && <HealthIcon level={level} />}
+        <span className="visually-hidden">{KIND_NAMES[kind]} </span>
+        <b>{nodeName(node)}</b>
+        <span className="visually-hidden">
+          {isInLane && ` in ${node.cluster}`}
+          {level != null && `, ${LEVEL_LABELS[level]}`},{' '}
+        </span>
+      </span>
+      <span className="map-node-place">
+        {place.length > 0 && <small>{place.join(' · ')}</small>}
+        {isGroup && total(services) > 0 && <HealthBar of={services} hasCounts={false} />}
+      </span>
+      <Status node={node} />
+    </Link>
   );
 });
-
-export const NODE_TYPES = { cluster: Cluster, item: Item };

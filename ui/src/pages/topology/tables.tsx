@@ -1,54 +1,51 @@
-// The topology as tables: an alternative to the map, with the same data.
+// The map as tables: an alternative to the picture, with the same data and the same links.
 
-import type { TopoCluster, TopoEdge, TopoNode, Topology } from '../../api/views';
-import { age } from '../../format';
+import { Link } from '@tanstack/react-router';
+import type { MapEdge, MapNode, MapView } from '../../api/views';
+import { age, count } from '../../format';
 import { type Column, DataTable, rateColumns } from '../../components/tables/data-table';
 import { HealthBadge, HealthBar } from '../../components/health-indicators';
 import { LinkTable } from '../../components/tables/link-table';
-import { ClusterLink, ServiceLink } from '../../components/links';
 import { Panel } from '../../components/panel';
+import { total } from '../../health';
+import type { TopologySearch } from '../../router';
+import { KIND_NAMES } from './nodes';
+import { fullName, nodeLink } from './places';
 
-interface Placed extends TopoNode {
-  cluster: string;
-}
+export const DETAIL_NAMES = {
+  clusters: 'Clusters',
+  namespaces: 'Namespaces',
+  services: 'Services',
+};
 
-function placed(clusters: TopoCluster[]): Placed[] {
-  return clusters.flatMap(({ name, nodes }) => nodes.map((node) => ({ ...node, cluster: name })));
-}
-
-function nodeColumns(isGrouped: boolean): Column<Placed>[] {
+function nodeColumns(here: TopologySearch): Column<MapNode>[] {
   return [
     {
-      name: isGrouped ? 'Workspace' : 'Service',
-      cell: ({ namespace, name, label }) =>
-        namespace != null && name != null ? (
-          <ServiceLink namespace={namespace} name={name} />
-        ) : (
-          label
-        ),
+      name: 'Name',
+      cell: (node) => (
+        <Link {...nodeLink(node, here)} className="wrap">
+          {fullName(node)}
+        </Link>
+      ),
     },
-    { name: 'Cluster', cell: ({ cluster }) => <ClusterLink name={cluster} /> },
+    { name: 'Kind', cell: ({ kind }) => KIND_NAMES[kind] },
     {
       name: 'Health',
-      cell: ({ kind, services, level }) =>
-        kind === 'workspace' ? <HealthBar of={services} /> : <HealthBadge level={level} />,
+      cell: ({ kind, services, level, text }) => {
+        if (kind !== 'service' && total(services) > 0) return <HealthBar of={services} />;
+        if (level == null) return <span className="dim">not tracked</span>;
+        return <HealthBadge level={level} text={text ?? undefined} />;
+      },
     },
-    ...rateColumns<Placed>(),
+    ...rateColumns<MapNode>(),
   ];
 }
 
-function edgeColumns(name: (id: string) => string): Column<TopoEdge>[] {
+function edgeColumns(nodes: MapNode[]): Column<MapEdge>[] {
+  const names = new Map(nodes.map((node) => [node.id, fullName(node)]));
   return [
-    { name: 'From', cell: ({ from }) => name(from) },
-    {
-      name: 'To',
-      cell: ({ to, fromCluster, toCluster }) => (
-        <>
-          {name(to)}
-          {fromCluster !== toCluster && <span className="dim"> ⇄ another cluster</span>}
-        </>
-      ),
-    },
+    { name: 'From', cell: ({ from }) => names.get(from) },
+    { name: 'To', cell: ({ to }) => names.get(to) },
     {
       name: 'State',
       // The text of a healthy call is its rate, which has a column.
@@ -56,45 +53,43 @@ function edgeColumns(name: (id: string) => string): Column<TopoEdge>[] {
         <HealthBadge level={level} text={level === 'healthy' ? undefined : text} />
       ),
     },
-    ...rateColumns<TopoEdge>(),
+    ...rateColumns<MapEdge>(),
   ];
 }
 
-export function Tables({ topology, at }: { topology: Topology; at: number }) {
-  const { clusters, edges, edgesOmitted, grouped, links } = topology;
-  const time = age(topology.overMs);
-  const nodes = placed(clusters);
-  const labels = new Map(nodes.map(({ id, label, cluster }) => [id, `${label} @${cluster}`]));
+export function Tables({ map, here, at }: { map: MapView; here: TopologySearch; at: number }) {
+  const { detail, nodes, edges, links, linksOmitted } = map;
+  const time = age(map.overMs);
   return (
     <div className="column">
-      <Panel
-        title={grouped ? 'Groups' : 'Services'}
-        note={`by cluster, rates over the last ${time}`}
-        isFlush
-      >
+      <Panel title={DETAIL_NAMES[detail]} note={`rates over the last ${time}`} isFlush>
         <DataTable
-          label={grouped ? 'Groups by cluster' : 'Services by cluster'}
-          columns={nodeColumns(grouped)}
+          label={`${DETAIL_NAMES[detail]} and their neighbours`}
+          columns={nodeColumns(here)}
           rows={nodes}
           keyOf={({ id }) => id}
         />
       </Panel>
-      <Panel
-        title="Calls"
-        note={`last ${time}${edgesOmitted > 0 ? `, ${edgesOmitted} more not shown` : ''}`}
-        isFlush
-      >
-        <DataTable
-          label="Calls"
-          columns={edgeColumns((id) => labels.get(id) ?? `other callers @${id}`)}
-          rows={edges}
-          keyOf={({ from, to }) => `${from}/${to}`}
-          none={`No calls in the last ${time}.`}
-        />
-      </Panel>
-      <Panel title="Links between clusters" isFlush>
-        <LinkTable links={links} at={at} />
-      </Panel>
+      {detail !== 'clusters' && (
+        <Panel title="Calls" note={`last ${time}`} isFlush>
+          <DataTable
+            label="Calls"
+            columns={edgeColumns(nodes)}
+            rows={edges}
+            keyOf={({ from, to }) => `${from} ${to}`}
+            none={`No calls in the last ${time}.`}
+          />
+        </Panel>
+      )}
+      {links.length > 0 && (
+        <Panel
+          title="Links between clusters"
+          note={linksOmitted > 0 ? `${count(linksOmitted)} more not shown` : undefined}
+          isFlush
+        >
+          <LinkTable links={links} at={at} />
+        </Panel>
+      )}
     </div>
   );
 }
