@@ -156,3 +156,6 @@ fn field_path(path: &serde_path_to_error::Path) -> String {
     }
     text
 }
+
+#[cfg(test)]
+mod tests;

@@ -170,3 +170,6 @@ fn reported<'a>(
     }
     all
 }
+
+#[cfg(test)]
+mod tests;
