@@ -1,8 +1,6 @@
 //! No-break spaces, which text copied from a web page has where YAML needs spaces. YAML reads them
 //! as content, and then reports a misleading error.
 
-use crate::located::LineColumn;
-
 pub(crate) const NO_BREAK_SPACE: char = '\u{a0}';
 
 /// Replaces the no-break spaces that indent or separate. Those within a value are kept.
@@ -20,13 +18,13 @@ pub fn with_plain_spaces(text: &str) -> String {
     plain
 }
 
-/// The first one outside a comment that [`with_plain_spaces`] would replace.
-pub(crate) fn find_misplaced(text: &str) -> Option<LineColumn> {
+/// The line and column of the first one outside a comment that [`with_plain_spaces`] would replace.
+pub(crate) fn find_misplaced(text: &str) -> Option<(u64, u64)> {
     let mut lines = text.lines().zip(1..).filter(|(line, _)| line.contains(NO_BREAK_SPACE));
     lines.find_map(|(written, line)| {
         let plain = with_plain_spaces(written);
         let code = written.chars().take_while(|letter| *letter != '#');
         let (_, column) = code.zip(plain.chars()).zip(1..).find(|((old, new), _)| old != new)?;
-        Some(LineColumn { line, column })
+        Some((line, column))
     })
 }

@@ -78,14 +78,14 @@ impl fmt::Display for ParseError {
 /// Reads a text that is one document of a known type.
 pub fn deserialize<T: DeserializeOwned>(text: &str, booleans: Booleans) -> Result<T, ParseError> {
     deserialize_as_written(text, booleans).map_err(|error| {
-        let Some(position) = spaces::find_misplaced(text) else { return error };
+        let Some((line, column)) = spaces::find_misplaced(text) else { return error };
         // With the same error, the space is part of a quoted value.
         let plain = deserialize_as_written::<T>(&with_plain_spaces(text), booleans);
         if plain.err().as_ref() == Some(&error) {
             return error;
         }
         let reason = "this is a no-break space (U+00A0); write plain spaces".into();
-        ParseError { position: Some(position), field: String::new(), reason }
+        ParseError { position: Some(LineColumn { line, column }), field: String::new(), reason }
     })
 }
 
