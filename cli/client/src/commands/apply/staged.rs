@@ -25,7 +25,8 @@ use crate::print::{self, Printer};
 pub(super) struct StagedOptions {
     /// Put the change in force cluster by cluster, such as `east,west+north,rest`, and revert it if
     /// a guard fails; `--wait` then waits for the result
-    #[arg(long, value_name = "CLUSTER,...", value_delimiter = ',', conflicts_with_all = ["take_over", "prune", "diff", "fail_on_stale"])]
+    #[arg(long, value_name = "CLUSTER,...", value_delimiter = ',')]
+    #[arg(conflicts_with_all = ["take_over", "prune", "diff", "fail_on_stale"])]
     stages: Vec<Stage>,
     /// The minimum duration of each stage, 10s or more; 5m by default
     #[arg(long, value_name = "TIME", requires = "stages", value_parser = duration::parse)]

@@ -204,6 +204,13 @@ impl State {
             if !keys.insert(key.clone()) {
                 return refuse(format!("{key} is given twice"), "remove one of the two");
             }
+            // Its next step would write the route, and so put it in force everywhere.
+            let is_moving =
+                |it: &ServiceName| self.rollout(it).is_some_and(|it| it.phase.is_active());
+            if !resource.parents().is_empty() && watched_services(resource).iter().any(is_moving) {
+                let reason = format!("a rollout is changing the weights of {key}");
+                return refuse(reason, "wait for it with `rialto rollout wait`, or stop it");
+            }
             if let Err(FieldError { field, reason }) = self.check_shared_limits(resource) {
                 return Err(ApplyError::Field { key, field, reason });
             }
