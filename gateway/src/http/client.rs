@@ -156,18 +156,16 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
             }
             Err(RequestAbort::Local(reply)) => {
                 let reply = self.retryable_if_pending(reply, head, flow);
-                flow.note_error_text(&reply.text, &self.http.shared);
+                flow.record_error((reply.code, reply.reason), &reply.text, &self.http.shared);
                 let reply = reply.for_caller(&flow.caller);
-                flow.record_failure(reply.code, reply.reason);
                 let is_sent = self.write(reply.encode(connection, Some(head))).await;
                 (after(is_sent), reply.status.into())
             }
             Err(RequestAbort::Route(reply)) => {
                 (after(self.write(reply.encode(connection, head)).await), reply.status.into())
             }
-            Err(RequestAbort::Reset(rejection)) => {
-                flow.note_error_text(&rejection.text, &self.http.shared);
-                flow.record_failure(rejection.code, rejection.reason);
+            Err(RequestAbort::Reset(error)) => {
+                flow.record_error((error.code, error.reason), &error.text, &self.http.shared);
                 (Some(CloseMode::Reset), ResponseStatus::default())
             }
             Err(RequestAbort::Interrupted { status, truncation, timed_out }) => {

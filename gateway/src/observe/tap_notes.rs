@@ -2,6 +2,7 @@
 
 use rialto_gateway_telemetry::tap::CallNotes;
 use rialto_types::api::tap::TappedAttempt;
+use rialto_types::error::Code;
 use rialto_types::id::ClusterName;
 
 use super::FlowInfo;
@@ -29,13 +30,19 @@ impl FlowInfo {
         }
     }
 
-    /// Keeps the text of the error that is recorded next, if that is the call's first.
-    pub(crate) fn note_error_text(&mut self, text: &str, shared: &WorkerState) {
+    /// Like [`Self::record_failure`], with the error's text.
+    pub(crate) fn record_error(
+        &mut self,
+        (code, reason): (Code, &'static str),
+        text: &str,
+        shared: &WorkerState,
+    ) {
         if self.failure.is_none()
             && let Some(notes) = self.notes_if_tapped(shared)
         {
             notes.message = Some(text.into());
         }
+        self.record_failure(code, reason);
     }
 
     fn notes_if_tapped(&mut self, shared: &WorkerState) -> Option<&mut CallNotes> {

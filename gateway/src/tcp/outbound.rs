@@ -66,8 +66,7 @@ pub(crate) async fn serve(
         }
         Err(abort) => {
             let rejection = abort.into_rejection();
-            flow.note_error_text(&rejection.text, shared);
-            flow.record_failure(rejection.code, rejection.reason);
+            flow.record_error((rejection.code, rejection.reason), &rejection.text, shared);
             client.endpoint.iter().for_each(|it| reset_on_drop(&it.stream));
             // A policy that refuses a connection may allow the requests on it.
             let is_policy = matches!(

@@ -56,8 +56,7 @@ pub(crate) async fn serve(shared: &WorkerState, mut client: UdpClient, grant: Op
     let served = run_flow(shared, &mut flow, query, grant, &mut sender);
     let stopped = served.await.err().map(CallAbort::into_rejection);
     if let Some(rejection) = &stopped {
-        flow.note_error_text(&rejection.text, shared);
-        flow.record_failure(rejection.code, rejection.reason);
+        flow.record_error((rejection.code, rejection.reason), &rejection.text, shared);
     }
     flow.bytes = sender.state.bytes;
     flow.end(shared);
