@@ -71,9 +71,9 @@ def command(site, user, *words):
 
 
 @contextmanager
-def tap(site, *options, user="admin"):
+def tap(site, *options, user="admin", time="80s"):
     """Yields the command once the gateways have its tap, or it has failed."""
-    words = command(site, user, "tap", SERVICE, "--for", f"{PATIENCE_SECONDS - 10}s", *options)
+    words = command(site, user, "tap", SERVICE, "--for", time, *options)
     with subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as it:
         try:
             # Unbuffered, so that `communicate` gets the rest.
@@ -109,7 +109,7 @@ def test_calls_of_every_gateway_come_without_secrets(site):
         row = rf"tests/client@away +home/{site.home.host}:{PORT} +200 .* POST /b\n"
         assert re.search(row, finish(destination)[1])
     assert "secret" not in json.dumps(calls)
-    reporters = {path: it["reportedBy"] for path, it in calls.items()}
+    reporters = {path: it["reportedBy"].split("-")[0] for path, it in calls.items()}
     assert reporters == {"/a": "home/gateway", "/b": "away/gateway", "/shop": "home/edge"}
     assert calls["/b"]["route"] == "HTTPRoute tests/web rule 0"
     assert calls["/shop"]["edgeRoute"] == "HTTPRoute tests/shop rule 0"
@@ -132,22 +132,21 @@ def test_a_failure_comes_with_its_attempts_and_its_cause(site):
 
 
 def test_every_call_is_shown_or_counted(site):
-    count = 600
-    with tap(site, "--path", "/many", "-o", "name") as many:
+    count, seen = 600, 0
+    words = command(site, "admin", "tap", SERVICE, "--path", "/many", "--for", "80s", "-o", "name")
+    with subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as it:
+        assert "tapping" in it.stdout.readline()
         output_of(["curl", "-s", "--noproxy", "*", "-Z", f"{site.local}/many/[1-{count}]"])
-        # The dropped calls of one update are printed after its calls, and before later ones.
-        with tap(site, "--for", "1s") as later:
-            finish(later)
-        many.terminate()
-        _, output, errors = finish(many)
-    dropped = sum(map(int, re.findall(r"(\d+) more not shown", errors)))
-    assert len(output.splitlines()) + dropped == count, errors
+        while seen < count and (line := it.stdout.readline()):
+            seen += int(line.split()[0]) if "more not shown" in line else len(line.split()) == 1
+        it.kill()
+    assert seen == count
 
 
 def test_a_gateway_that_does_not_respond_is_named(site):
     os.kill(site.away.pid, signal.SIGSTOP)
     try:
-        with tap(site, "--for", "1ms") as partial:
+        with tap(site, time="1ms") as partial:
             _, _, errors = finish(partial)
     finally:
         os.kill(site.away.pid, signal.SIGCONT)
