@@ -1,6 +1,6 @@
 // The detail page of one cluster: its components, identity, links, services and changes.
 import { Button } from '@mantine/core';
-import { getRouteApi } from '@tanstack/react-router';
+import { Link, getRouteApi } from '@tanstack/react-router';
 import { Suspense, lazy, useState } from 'react';
 import { RANGES, views } from '../../api/paths';
 import { Allowed } from '../../api/permissions';
@@ -52,6 +52,14 @@ export function ClusterPageView() {
         {page && (
           <div className="row">
             <Allowed verb="read" kind="Service" fallback={null}>
+              <Button
+                variant="default"
+                renderRoot={(props) => (
+                  <Link to="/topology" search={{ cluster: name }} {...props} />
+                )}
+              >
+                Show on the map
+              </Button>
               <Button variant="default" onClick={() => setAct('rehearse')}>
                 Rehearse an outage…
               </Button>

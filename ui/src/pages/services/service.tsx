@@ -1,6 +1,6 @@
 // The page of one service. Its first tab says whether the service works and what changed.
 import { Button } from '@mantine/core';
-import { getRouteApi } from '@tanstack/react-router';
+import { Link, getRouteApi } from '@tanstack/react-router';
 import { type ReactElement, Suspense, lazy } from 'react';
 import { views } from '../../api/paths';
 import { Allowed, usePermissions } from '../../api/permissions';
@@ -75,6 +75,14 @@ export function ServicePageView() {
               </Button>
             </Allowed>
             <ServiceActions namespace={namespace} name={name} />
+            <Button
+              variant="default"
+              renderRoot={(props) => (
+                <Link to="/topology" search={{ service: `${namespace}/${name}` }} {...props} />
+              )}
+            >
+              Show on the map
+            </Button>
           </div>
         )}
       </PageHeader>
