@@ -207,6 +207,7 @@ const checks = [
         api: 'API',
         policies: 'WebAssembly filters',
         routing: 'Subsets',
+        calls: 'Live calls',
         callers: 'Responses',
         endpoints: 'Endpoints',
       };

@@ -272,6 +272,37 @@ const checks = [
     },
   ],
   [
+    'a_tap_shows_a_failing_call_with_its_cause',
+    async () => {
+      const fault = {
+        for: '5m',
+        abort: 418,
+        percent: 100,
+        from: ['spiffe://*/ns/books/sa/console'],
+      };
+      await page.goto(`${demo.address}/services/books/reviews?tab=calls`);
+      const tap = panel('Live calls');
+      await tap.getByRole('button', { name: 'Start' }).press('Enter');
+      await tap.getByText('HTTPRoute books/reviews rule').first().waitFor();
+      await tap.getByLabel('Status').selectOption('error');
+      await tap.getByLabel('Caller').fill('books/console');
+      await press('Enter');
+      await tap.getByText('No call has matched yet.').waitFor();
+      expect((await api('PUT', 'namespaces/books/faults/reviews', fault)) === 200, 'no fault');
+      const untilStatus = async (/** @type {string} */ status) => {
+        for (let tries = 0; (await call()) !== status; tries += 1)
+          expect(tries < 100, `no ${status}`);
+      };
+      await untilStatus('418');
+      await api('DELETE', 'namespaces/books/faults/reviews');
+      await tap.getByRole('row', { name: /HTTP 418.*books\/console.*RIA2016 fault/ }).waitFor();
+      await tap.getByRole('button', { name: 'Stop' }).press('Enter');
+      await tap.getByText('Stopped').waitFor();
+      await inAllViewports('tap');
+      await untilStatus('200');
+    },
+  ],
+  [
     'a_fault_is_injected_hits_a_call_and_is_stopped',
     async () => {
       await page.goto(`${demo.address}/services/books/reviews`);

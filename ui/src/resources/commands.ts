@@ -5,7 +5,7 @@ import type { components } from '../api.gen';
 export type RolloutRequest = components['schemas']['RolloutRequest'];
 
 /** Quotes text for a POSIX shell. */
-function quoted(text: string): string {
+export function quoted(text: string): string {
   return `'${text.replaceAll("'", "'\\''")}'`;
 }
 

@@ -4,6 +4,7 @@ export const SERVICE_TABS = {
   overview: 'Overview',
   endpoints: 'Endpoints',
   callers: 'Callers',
+  calls: 'Live calls',
   routing: 'Routing',
   policies: 'Policies',
   api: 'API',

@@ -29,6 +29,7 @@ import './service.css';
 const ShiftDialog = lazy(lazyChunk(() => import('../traffic/shift')));
 const StartFaultDialog = lazy(lazyChunk(() => import('../traffic/fault-start')));
 const StopFaultsDialog = lazy(lazyChunk(() => import('../traffic/fault-stop')));
+const Tap = lazy(lazyChunk(() => import('./tap/tap')));
 const route = getRouteApi('/services/$namespace/$name');
 
 export function ServicePageView() {
@@ -152,6 +153,12 @@ function TabContent({
             <Refusals page={page} />
           </div>
         </div>
+      );
+    case 'calls':
+      return (
+        <Suspense fallback={null}>
+          <Tap namespace={page.row.namespace} name={page.row.name} />
+        </Suspense>
       );
     case 'routing':
       return (
