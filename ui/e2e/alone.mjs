@@ -209,7 +209,7 @@ const checks = [
         routing: 'Subsets',
         calls: 'Live calls',
         callers: 'Responses',
-        endpoints: 'Endpoints',
+        endpoints: 'Instances',
       };
       for (const [tab, name] of Object.entries(panels)) {
         await on.waitForURL(`**?tab=${tab}`);

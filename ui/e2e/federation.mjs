@@ -155,6 +155,10 @@ const checks = [
         .waitFor();
       await shot(page, 'demo-endpoint-killed');
       await accessible(page, 'a service whose endpoint was killed');
+      await panel('Status').getByRole('link', { name: 'Endpoints' }).press('Enter');
+      await panel('Instances')
+        .getByRole('row', { name: /unhealthy vms/ })
+        .waitFor();
       await demo.command('start', 'vms.ratings-1');
       await page.locator('h1 .level[data-level="healthy"]').waitFor();
     },

@@ -1,4 +1,4 @@
-// Takes the two screenshots in `docs/` from a demo that has run for a while.
+// Takes the screenshots in `docs/` from a demo that has run for a while.
 
 import { fileURLToPath } from 'node:url';
 import { launch } from './browser.mjs';

@@ -44,6 +44,7 @@ export type Clusters = Schemas['Clusters'];
 export type Contact = Schemas['Contact'];
 export type Convergence = Schemas['Convergence'];
 export type DrainResult = Schemas['DrainResult'];
+export type EndpointList = Schemas['EndpointList'];
 export type Explanation = Schemas['Explanation'];
 export type FaultLine = Schemas['FaultLine'];
 export type FaultRequest = Schemas['FaultRequest'];

@@ -17,13 +17,12 @@ const row: ServiceRow = {
   clusters: [],
 };
 
-test('a headless service lists its endpoints, and how to find those that are left out', () => {
+test('a headless service lists its endpoints, and counts those that are left out', () => {
   const dnsName = 'db-0.east.db.books.svc.clusterset.local';
   const headless = { total: 3, endpoints: [{ cluster: 'east', dnsName, address: '10.0.0.1' }] };
-  render(<Endpoints page={{ row, endpoints: [], headless }} at={0} />);
+  render(<Endpoints page={{ reasons: [], endpoints: [], headless }} at={0} />);
   expect(screen.getByText(dnsName).closest('tr')?.textContent).toContain('10.0.0.1');
-  screen.getByText(/^2 more are not shown/);
-  screen.getByText('kubectl get endpointslices -n books -l kubernetes.io/service-name=db');
+  screen.getByText(/^2 more names are not shown/);
 });
 
 test('aliases and the external server are listed beside the name', () => {

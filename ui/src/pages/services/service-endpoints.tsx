@@ -2,13 +2,14 @@
 
 import { Fragment } from 'react';
 import type { ServicePage } from '../../api/views';
-import { Command, Copyable } from '../../components/command';
+import { Copyable } from '../../components/command';
 import { type Column, DataTable } from '../../components/tables/data-table';
 import { DirectCalls } from '../../components/direct-calls';
 import { HealthBadge } from '../../components/health-indicators';
 import { ClusterLink } from '../../components/links';
 import { Age, NoValue } from '../../components/metrics/metrics';
 import { Empty, Panel } from '../../components/panel';
+import { Prose } from '../../components/prose';
 import { count } from '../../format';
 
 type EndpointsLine = ServicePage['endpoints'][number];
@@ -76,15 +77,15 @@ const HEADLESS_COLUMNS: Column<Headless['endpoints'][number]>[] = [
 ];
 
 export function Endpoints({
-  page: { endpoints, headless, row },
+  page: { endpoints, headless, reasons },
   at,
 }: {
-  page: Pick<ServicePage, 'endpoints' | 'headless' | 'row'>;
+  page: Pick<ServicePage, 'endpoints' | 'headless' | 'reasons'>;
   at: number;
 }) {
   const hasSources = endpoints.some(({ origin }) => origin != null);
   return (
-    <Panel title="Endpoints" note={headless ? 'headless service' : undefined} isFlush>
+    <Panel title="Endpoints by cluster" note={headless ? 'headless service' : undefined} isFlush>
       {endpoints.length === 0 ? (
         <Empty title="No endpoints">
           <p>No agent currently reports endpoints for this service.</p>
@@ -97,6 +98,21 @@ export function Endpoints({
           keyOf={({ cluster, port }) => `${cluster}/${port}`}
         />
       )}
+      {reasons.length > 0 && (
+        <ul className="panel-section panel-body stack small" aria-label="Problems by cluster">
+          {reasons.map(({ cluster, text, sinceMs, why }) => (
+            <li key={cluster} className="wrap">
+              <span className="strong">{cluster}</span>: {text}
+              {sinceMs != null && (
+                <>
+                  , for <Age ms={sinceMs} at={at} suffix="" />
+                </>
+              )}
+              {why != null && <Prose text={`: ${why}`} />}
+            </li>
+          ))}
+        </ul>
+      )}
       {headless && (
         <div className="panel-section">
           <DataTable
@@ -108,26 +124,11 @@ export function Endpoints({
           />
         </div>
       )}
-      <details className="panel-section panel-help">
-        <summary>
-          {headless && headless.total > headless.endpoints.length
-            ? `${count(headless.total - headless.endpoints.length)} more are not shown: how to list them`
-            : 'How to list all endpoint addresses'}
-        </summary>
-        <div className="stack">
-          <p>
-            {headless
-              ? 'The control plane knows only the addresses of ready, exported endpoints.'
-              : 'Addresses stay in their cluster: the control plane receives only counts.'}{' '}
-            In a Kubernetes cluster, run:
-          </p>
-          <Command
-            label="kubectl command"
-            text={`kubectl get endpointslices -n ${row.namespace} -l kubernetes.io/service-name=${row.name}`}
-          />
-          <p>In other clusters, the agent’s registry file or its source lists them.</p>
-        </div>
-      </details>
+      {headless && headless.total > headless.endpoints.length && (
+        <p className="panel-section panel-help">
+          {count(headless.total - headless.endpoints.length)} more names are not shown.
+        </p>
+      )}
     </Panel>
   );
 }

@@ -48,7 +48,7 @@ export function Routes({ page }: { page: ServicePage }) {
                 {rule.port != null && ` on port ${rule.port}`}
               </p>
               {rule.settings.length > 0 && (
-                <ul className="rule-settings" aria-label="Timeouts, retries and filters">
+                <ul className="tag-list" aria-label="Timeouts, retries and filters">
                   {rule.settings.map((text, at) => (
                     <li key={at} className="tag">
                       {text}

@@ -18,6 +18,7 @@ import { ApiCatalog } from './service-api';
 import { Callers, Dependencies, Refusals, Responses } from './service-callers';
 import { Addresses, DirectAccess, Endpoints, StatefulService } from './service-endpoints';
 import { Failover } from './service-failover';
+import { Instances } from './service-instances';
 import { LocalRules } from './service-local-rules';
 import { ServiceChanges, ServiceOverview } from './service-overview';
 import { Access, Filters, TrafficPolicy } from './service-policies';
@@ -131,13 +132,14 @@ function TabContent({
       return <ServiceOverview page={page} at={at} />;
     case 'endpoints':
       return (
-        <div className="pair">
+        <div className="service-columns">
           <div className="column">
             <Endpoints page={page} at={at} />
-            <StatefulService page={page} />
+            <Instances namespace={page.row.namespace} name={page.row.name} />
           </div>
           <div className="column">
             <Addresses page={page} />
+            <StatefulService page={page} />
           </div>
         </div>
       );
