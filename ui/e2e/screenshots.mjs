@@ -6,6 +6,7 @@ import { startDemo } from './demo.mjs';
 
 /** Long enough for charts to have something to show. */
 const RUN_MS = 150_000;
+const FAILING_MS = 45_000;
 
 const demo = await startDemo();
 const browser = await launch();
@@ -26,6 +27,19 @@ try {
   await page.locator('.map-node').first().waitFor();
   await page.waitForTimeout(2_000);
   await page.screenshot({ path: docs('page-topology') });
+  // A canary fails: only the new version of `reviews` calls `ratings`.
+  await demo.command('kill', 'vms.ratings-1');
+  await page.evaluate(async () => {
+    const { csrf } = await (await fetch('/api/v1/session')).json();
+    await fetch('/api/v1/namespaces/books/services/reviews:shift?reason=try+the+new+version', {
+      method: 'POST',
+      headers: { 'X-Rialto-CSRF': csrf, 'Content-Type': 'application/json' },
+      body: JSON.stringify({ weights: { 'reviews-v1': 70, 'reviews-v3': 30 } }),
+    });
+  });
+  await page.goto(`${demo.address}/services/books/reviews`);
+  await page.waitForTimeout(FAILING_MS);
+  await page.screenshot({ path: docs('page-service') });
 } finally {
   await browser.close();
   await demo.stop();
