@@ -26,7 +26,8 @@ const TEMPLATE: &str = "\
 {about-with-newline}
 {usage-heading} {usage}
 
-{before-help}{options}{after-help}";
+{before-help}Options:
+{options}{after-help}";
 
 /// The width of the column of names.
 const NAME_WIDTH: usize = 14;
