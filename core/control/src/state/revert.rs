@@ -53,8 +53,20 @@ impl State {
         at: ApplyContext,
     ) -> Result<Effect, ApplyError> {
         let to = previous(revision);
-        let effect = self.checked_revert(|state| state.revert_objects(to, objects, at))?;
-        Ok(Effect { summary: format!("undid {revision}"), ..effect })
+        let effect = self.checked_revert(|state| {
+            let mut total = Effect::new(Success::Accepted, format!("undid {revision}"));
+            // One by one, so that the budget counts the objects that are back already.
+            for object @ (key, _) in objects {
+                let change = state.changes_of(revision).iter().find(|it| it.key == *key);
+                let before = change.and_then(|it| it.before.as_deref().cloned());
+                if let Some(resource) = before.and_then(|it| it.into_resource().ok()) {
+                    state.check_restorable(&resource)?;
+                }
+                total.merge(state.revert_objects(to, std::slice::from_ref(object), at)?);
+            }
+            Ok(total)
+        })?;
+        Ok(Effect { success: Success::Reverted(effect.changes.clone()), ..effect })
     }
 
     pub(crate) fn changes_of(&self, revision: Revision) -> &[ObjectChange] {
@@ -181,9 +193,6 @@ impl State {
         let has_history =
             self.agreed >= Format::NINTH && previous(revision) >= self.history.oldest_revision();
         if needs_history && has_history {
-            for before in changes.iter().filter_map(|change| change.before.as_deref()) {
-                self.check_restorable(&before.clone().into_resource()?)?;
-            }
             return Ok(Action::UndoObjects { revision, objects });
         }
         let ([change], [(key, precondition)]) = (&changes[..], &objects[..]) else {
@@ -201,7 +210,7 @@ impl State {
     }
 
     /// The checks of a put that a revert leaves out, or turns into warnings.
-    fn check_restorable(&self, resource: &Resource) -> Result<(), Problem> {
+    fn check_restorable(&self, resource: &Resource) -> Result<(), ApplyError> {
         let key = resource.key();
         let current = self.objects.get(&key);
         self.check_not_stated(&key)?;
@@ -209,7 +218,7 @@ impl State {
             self.check_quota(key.kind)?;
         }
         (KindRules::of(key.kind).check_write)(self, resource)?;
-        Ok(self.check_budget(resource, current)?)
+        self.check_budget(resource, current)
     }
 
     /// The precondition that the object is still as the change left it.
