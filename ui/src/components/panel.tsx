@@ -127,6 +127,9 @@ export function Empty({ title, children }: { title: string; children: ReactNode 
   );
 }
 
+/** The list must not push the page itself off the screen. */
+const GAPS_SHOWN = 4;
+
 /** Lists the components that did not respond, and whose metrics are therefore missing. */
 export function MissingReports({ gaps }: { gaps: Gap[] }) {
   if (gaps.length === 0) return null;
@@ -140,11 +143,12 @@ export function MissingReports({ gaps }: { gaps: Gap[] }) {
       }
     >
       <ul>
-        {gaps.map((gap) => (
+        {gaps.slice(0, GAPS_SHOWN).map((gap) => (
           <li key={gap.text}>
             <Prose text={gap.text} />
           </li>
         ))}
+        {gaps.length > GAPS_SHOWN && <li>{`and ${gaps.length - GAPS_SHOWN} more`}</li>}
       </ul>
     </Note>
   );
