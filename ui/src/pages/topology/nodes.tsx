@@ -1,6 +1,7 @@
 // A node of the map: a link that leads one step further down.
-import { Link } from '@tanstack/react-router';
-import { memo } from 'react';
+import { useRouter } from '@tanstack/react-router';
+import { type MouseEvent, memo } from 'react';
+import { apiBase } from '../../api/request';
 import type { MapNode } from '../../api/views';
 import { HealthBar, HealthIcon } from '../../components/health-indicators';
 import { count, failures, milliseconds, perSecond } from '../../format';
@@ -64,10 +65,21 @@ export const Node = memo(function Node({
       ? KIND_NAMES[kind].toLowerCase()
       : undefined,
   ].filter(Boolean);
+  // Not a `Link`: each of those resolves its route again at every step, which takes too long.
+  const router = useRouter();
+  const link = nodeLink(node, here);
+  const params: Record<string, string> = 'params' in link ? link.params : {};
+  const path = link.to.replace(/\$(\w+)/g, (_, name: string) => params[name] ?? '');
+  const query = router.options.stringifySearch('search' in link ? link.search : {});
+  const follow = (event: MouseEvent) => {
+    if (event.ctrlKey || event.metaKey || event.shiftKey || event.altKey) return;
+    event.preventDefault();
+    void router.navigate(link);
+  };
   return (
-    <Link
-      {...nodeLink(node, here)}
-      preload={false}
+    <a
+      href={apiBase() + path + query}
+      onClick={follow}
       className="map-node"
       data-item={node.id}
       data-level={level ?? undefined}
@@ -90,6 +102,6 @@ export const Node = memo(function Node({
         {isGroup && total(services) > 0 && <HealthBar of={services} hasCounts={false} />}
       </span>
       <Status node={node} />
-    </Link>
+    </a>
   );
 });

@@ -1,5 +1,6 @@
 // Beside the map: what needs attention, the links between clusters, and the legend.
 import { Link } from '@tanstack/react-router';
+import { memo } from 'react';
 import type { Level, MapView } from '../../api/views';
 import { HealthIcon } from '../../components/health-indicators';
 import { Prose } from '../../components/prose';
@@ -40,7 +41,13 @@ function Subject({
   );
 }
 
-export function SidePanel({ map, here }: { map: MapView; here: TopologySearch }) {
+export const SidePanel = memo(function SidePanel({
+  map,
+  here,
+}: {
+  map: MapView;
+  here: TopologySearch;
+}) {
   const { problems, problemsOmitted, links, linksOmitted } = map;
   return (
     <aside className="panel map-panel" aria-label="Problems">
@@ -100,4 +107,4 @@ export function SidePanel({ map, here }: { map: MapView; here: TopologySearch })
       </div>
     </aside>
   );
-}
+});

@@ -1,7 +1,7 @@
 // The Topology page: filters, the way down to what is shown, and the map or its tables.
 import { Button, NativeSelect, SegmentedControl } from '@mantine/core';
 import { Link, getRouteApi } from '@tanstack/react-router';
-import { useCallback, useState } from 'react';
+import { useCallback, useDeferredValue, useState } from 'react';
 import { RANGES, views } from '../../api/paths';
 import type { MapView, Services } from '../../api/views';
 import { count } from '../../format';
@@ -25,12 +25,15 @@ export function TopologyPage() {
   const filters = route.useSearch();
   const navigate = route.useNavigate();
   const { cluster, namespace, service, search, workspace, level, detail, over } = filters;
-  const { data, problem, at, isPrevious } = useView<MapView>(
+  const view = useView<MapView>(
     views.map({ cluster, namespace, service, search, workspace, level, detail, over }),
   );
   // The previous map stays while the next one loads, and so does what it was the answer to.
-  const [here, setHere] = useState(filters);
-  if (!isPrevious && here !== filters) setHere(filters);
+  const [answered, setAnswered] = useState(filters);
+  if (!view.isPrevious && answered !== filters) setAnswered(filters);
+  // Drawing a full map takes several frames, for which no input should wait.
+  const [data, here] = [useDeferredValue(view.data), useDeferredValue(answered)];
+  const { problem, at } = view;
   const facets = useView<Services>(views.services({ limit: 1 })).data?.facets;
   const set = useCallback(
     (change: TopologySearch) =>
