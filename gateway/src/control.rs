@@ -343,7 +343,7 @@ impl ConfigHandler for GatewayControl {
 
     async fn poll_tap(&self, poll: TapPoll) -> Result<TapBatch, Problem> {
         let (calls_max, now) = (poll.calls_max, std::time::Instant::now());
-        let take = move |worker: &Worker| worker.shared.telemetry.taps.handle_poll(&poll, now);
+        let take = move |worker: &Worker| worker.shared.poll_tap(&poll, now);
         let batches = self.workers.request_all(take).await;
         let batches = batches.map_err(|Stopping| Problem::new(Code::Draining, "it is stopping"))?;
         Ok(TapBatch::merge(batches.into_iter().collect::<Result<Vec<_>, _>>()?, calls_max))

@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Instant;
 
 use rialto_gateway_io::datagrams::UdpBatcher;
 use rialto_gateway_io::scratch::ScratchBuffer;
@@ -13,6 +14,8 @@ use rialto_gateway_telemetry::tap::Taps;
 use rialto_gateway_telemetry::trace::Tracer;
 use rialto_gateway_tunnel::pool::{PeerId, TunnelPool};
 use rialto_routing::choose::boundary;
+use rialto_types::api::tap::{TapBatch, TapPoll};
+use rialto_types::error::Problem;
 use rialto_types::id::{ClusterName, InstanceId, ServiceName};
 use rialto_wire::identity::Identity;
 
@@ -119,6 +122,10 @@ impl WorkerState {
             let relay = relays.iter().find(is_outside)?;
             Some(format!("the tunnel to {peer} passes the relay `{relay}`, but {it}"))
         })
+    }
+
+    pub(crate) fn poll_tap(&self, poll: &TapPoll, now: Instant) -> Result<TapBatch, Problem> {
+        self.tables.with(|it| self.telemetry.taps.handle_poll(poll, &it.snapshot, now))
     }
 
     /// Opens and closes tunnels according to the demand.

@@ -153,3 +153,12 @@ def test_earlier_release_enforces_rules_for_teams(
         assert deliveries() == expected
     finally:
         mixed.federation.delete(resources[::-1])
+
+
+def test_a_tap_names_the_earlier_release_as_not_covered(mixed: Testbed) -> None:
+    federation = mixed.federation
+    server = ["--server", f"http://{federation.host}:7601"]
+    token = ["--token-file", str(federation.directory / "admin.token")]
+    command = [federation.binary, "tap", "tests/any", "--for", "1s", *server, *token]
+    printed = subprocess.run(command, capture_output=True, text=True, check=True).stderr
+    assert "not covered, because it runs an older release: gateway " in printed

@@ -7,6 +7,7 @@ import pytest
 
 from clients.secured import curl, expect, route, secured
 from clients.test_edge_guards import explain, rialto
+from clients.test_tap import calls_of, tap
 from harness.federation import GATEWAY, reference, resource, write
 from harness.processes import output_of, wait_for
 
@@ -89,6 +90,10 @@ def test_reports_count_a_subsets_calls_for_the_whole_service(site):
     assert "cannot serve" not in rialto(site, "check")
     wait_for("the edge among the callers", lambda: has_edge("who-can-call"))
     wait_for("the edge in the suggestion", lambda: has_edge("suggest", "policy"))
+    site.server = f"http://{site.federation.host}:7601"
+    with tap(site, "--count", "1", "-o", "json", service="tests/reviews") as tapped:
+        curl(site.edge)
+        assert [it["service"] for it in calls_of(tapped)] == ["tests/reviews-v2"]
 
 
 def test_a_subset_has_no_name_of_its_own(site):

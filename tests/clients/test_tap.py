@@ -71,9 +71,9 @@ def command(site, user, *words):
 
 
 @contextmanager
-def tap(site, *options, user="admin", time="80s"):
+def tap(site, *options, user="admin", time="80s", service=SERVICE):
     """Yields the command once the gateways have its tap, or it has failed."""
-    words = command(site, user, "tap", SERVICE, "--for", time, *options)
+    words = command(site, user, "tap", service, "--for", time, *options)
     with subprocess.Popen(words, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as it:
         try:
             # Unbuffered, so that `communicate` gets the rest.
@@ -190,3 +190,18 @@ def test_a_team_has_four_taps_and_a_vanished_watcher_frees_one(site):
         assert "workspace:team has 4 open taps" in first_line()
         vanishing.kill()
         wait_for("a free tap", lambda: "tapping" in first_line())
+
+
+@pytest.mark.parametrize(
+    ("option", "value", "expected"),
+    [
+        ("--status", "5x", "a class such as `5xx`"),
+        ("--from", "tests/a@b@c", "NAMESPACE/ACCOUNT[@CLUSTER]"),
+        ("--path", "/a?token=1", "without `?`"),
+        ("--for", "2h", "at most 1h"),
+    ],
+)
+def test_an_invalid_filter_says_what_is_expected(site, option, value, expected):
+    words = command(site, "admin", "tap", SERVICE, option, value)
+    ended = subprocess.run(words, capture_output=True, text=True)
+    assert (ended.returncode, expected in ended.stderr) == (2, True), ended.stderr

@@ -10,6 +10,7 @@ use rialto_routing::outcome::{Outcome, http_status_of_grpc};
 use rialto_types::api::tap::{TapBatch, TapPoint, TapPoll, TapRequest, TappedAttempt};
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::ServiceName;
+use rialto_types::snapshot::Snapshot;
 
 use crate::access_log::AccessRecord;
 use crate::limits;
@@ -34,8 +35,8 @@ pub struct Taps {
 #[derive(Debug)]
 struct OpenTap {
     id: u64,
-    /// The service, and the name under which an edge calls it in its own cluster.
-    names: [ServiceName; 2],
+    /// The service, its subsets, and the name under which an edge calls it in its own cluster.
+    names: Vec<ServiceName>,
     request: TapRequest,
     expires_at: Instant,
     batch: TapBatch,
@@ -48,7 +49,12 @@ impl Taps {
         self.is_active.get()
     }
 
-    pub fn handle_poll(&self, poll: &TapPoll, now: Instant) -> Result<TapBatch, Problem> {
+    pub fn handle_poll(
+        &self,
+        poll: &TapPoll,
+        snapshot: &Snapshot,
+        now: Instant,
+    ) -> Result<TapBatch, Problem> {
         let mut open = self.open.borrow_mut();
         let known = open.iter().position(|tap| tap.id == poll.id).map(|at| open.swap_remove(at));
         if !poll.is_last {
@@ -56,9 +62,12 @@ impl Taps {
                 let text = format!("it has {} other taps", open.len());
                 return Err(Problem::new(Code::Overloaded, text));
             }
+            let subsets = snapshot.subsets.iter().filter(|(_, it)| it.service == poll.service);
+            let mut names = vec![poll.service.clone(), poll.service.to_local()];
+            names.extend(subsets.map(|(name, _)| name.clone()));
             open.push(OpenTap {
                 id: poll.id,
-                names: [poll.service.clone(), poll.service.to_local()],
+                names,
                 request: poll.request.clone(),
                 expires_at: now + limits::TAP_LEASE,
                 batch: TapBatch::default(),

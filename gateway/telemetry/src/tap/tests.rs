@@ -95,35 +95,37 @@ fn what_a_caller_chooses_is_cut() {
 fn calls_beyond_the_limit_are_counted() {
     let (caller, cluster, service) = names();
     let (taps, poll, now) = (Taps::default(), poll(json!({})), Instant::now());
-    taps.handle_poll(&poll, now).expect("room");
+    taps.handle_poll(&poll, &Snapshot::default(), now).expect("room");
     for _ in 0..limits::TAP_CALLS_PER_POLL_MAX + 7 {
         taps.handle_call(&record(&caller, &cluster, &service), FAILED, None);
     }
-    let batch = taps.handle_poll(&poll, now).expect("room");
+    let batch = taps.handle_poll(&poll, &Snapshot::default(), now).expect("room");
     assert_eq!((batch.calls.len(), batch.dropped), (limits::TAP_CALLS_PER_POLL_MAX, 7));
-    assert_eq!(taps.handle_poll(&poll, now), Ok(TapBatch::default()));
+    assert_eq!(taps.handle_poll(&poll, &Snapshot::default(), now), Ok(TapBatch::default()));
 }
 
 #[test]
 fn a_tap_ends_with_its_last_poll_or_its_lease() {
     let (taps, poll, now) = (Taps::default(), poll(json!({})), Instant::now());
     assert!(!taps.is_active());
-    taps.handle_poll(&poll, now).expect("room");
-    taps.handle_poll(&poll, now + limits::TAP_POLL_INTERVAL).expect("room");
+    taps.handle_poll(&poll, &Snapshot::default(), now).expect("room");
+    taps.handle_poll(&poll, &Snapshot::default(), now + limits::TAP_POLL_INTERVAL).expect("room");
     taps.handle_timeout(now + limits::TAP_LEASE);
     assert!(taps.is_active());
     taps.handle_timeout(now + limits::TAP_POLL_INTERVAL + limits::TAP_LEASE);
     assert!(!taps.is_active());
-    taps.handle_poll(&poll, now).expect("room");
-    taps.handle_poll(&TapPoll { is_last: true, ..poll }, now).expect("room");
+    taps.handle_poll(&poll, &Snapshot::default(), now).expect("room");
+    taps.handle_poll(&TapPoll { is_last: true, ..poll }, &Snapshot::default(), now).expect("room");
     assert!(!taps.is_active());
 }
 
 #[test]
 fn a_full_gateway_renews_its_taps_and_refuses_more() {
     let (taps, now) = (Taps::default(), Instant::now());
-    let opens =
-        |id: usize| taps.handle_poll(&TapPoll { id: id as u64, ..poll(json!({})) }, now).is_ok();
+    let opens = |id: usize| {
+        taps.handle_poll(&TapPoll { id: id as u64, ..poll(json!({})) }, &Snapshot::default(), now)
+            .is_ok()
+    };
     assert!((0..limits::TAPS_MAX).all(opens));
     assert_eq!((opens(0), opens(limits::TAPS_MAX)), (true, false));
 }
@@ -137,7 +139,7 @@ fn poll(request: Value) -> TapPoll {
 /// What a tap of `books/reviews` shows of a failed call.
 fn tapped(request: Value, call: &AccessRecord<'_>) -> Option<TappedCall> {
     let (taps, poll, now) = (Taps::default(), poll(request), Instant::now());
-    taps.handle_poll(&poll, now).expect("room");
+    taps.handle_poll(&poll, &Snapshot::default(), now).expect("room");
     taps.handle_call(call, FAILED, None);
-    taps.handle_poll(&poll, now).expect("room").calls.pop()
+    taps.handle_poll(&poll, &Snapshot::default(), now).expect("room").calls.pop()
 }
