@@ -38,7 +38,11 @@ impl FederationView {
             .map(|it| MapCluster { name: it.name.clone(), level: it.level, text: it.text.clone() })
             .collect();
         links.retain(|link| is_shown(&link.from) && is_shown(&link.to));
+        // A service that is gone has no node, but its callers still need attention.
+        let missed: Vec<ServiceRow> =
+            view.missed_services().filter(|_| selection.is_everything()).collect();
         let mut services: Vec<&ServiceRow> = selection.rows().collect();
+        services.extend(&missed);
         services.extend(view.neighbour_rows(&selection, &drawn.nodes));
         let (mut problems, links_unlisted) = view.map_problems(&services, &clusters, &links);
         Ok(MapView {
