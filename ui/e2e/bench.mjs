@@ -62,7 +62,7 @@ async function measure(act, rows) {
 }
 
 /** Measures each kind of input on one level of the map. @param {string} name @param {string} query */
-async function measureMap(name, query) {
+async function measureMap(name, query, key = 'Enter') {
   await page.goto(`${address}/topology${query}`);
   const nodes = page.locator('.map-node');
   await nodes.first().waitFor();
@@ -91,14 +91,14 @@ async function measureMap(name, query) {
   await measure(
     async () => {
       for (let round = 0; round < ROUNDS / 4; round += 1) {
-        await page.locator('.map-node[data-neighbour=false]').first().press('Enter');
+        await page.locator('.map-node[data-neighbour=false]').first().press(key);
         await page.waitForTimeout(500);
         await page.goBack();
         await nodes.first().waitFor();
         await page.waitForTimeout(500);
       }
     },
-    { [`${row}: go in and back`]: () => true },
+    { [`${row}: ${key} and back`]: () => true },
   );
 }
 
@@ -177,7 +177,7 @@ await measure(
 await measureMap('all clusters', '');
 await measureMap('one cluster', '?cluster=cluster-01');
 await measureMap('one namespace', '?namespace=team-001');
-await measureMap('one service', '?service=team-001/service-0001');
+await measureMap('one service', '?service=team-001/service-0001', 'Escape');
 await measureMap('all services', '?detail=services');
 await page.goto(`${address}/changes?by=all`);
 await page.locator('.change-row').first().waitFor();

@@ -20,7 +20,8 @@ export async function startFederation(minutes, sizes = []) {
     { cwd: ROOT, detached: true, stdio: ['ignore', 'pipe', 'inherit'] },
   );
   const end = (/** @type {NodeJS.Signals} */ signal) => {
-    if (child.pid !== undefined && child.exitCode === null) process.kill(-child.pid, signal);
+    if (child.pid !== undefined && child.exitCode === null && child.signalCode === null)
+      process.kill(-child.pid, signal);
   };
   process.once('exit', () => end('SIGKILL'));
   const gone = new Promise((resolve) => child.once('exit', resolve));
