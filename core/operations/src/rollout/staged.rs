@@ -99,9 +99,18 @@ impl StagedMonitor {
         // By the wall clock: `now` starts again with this node, and harm must not become baseline.
         let change_age = record.began_at.age(seen.wall).saturating_add(limits::BASELINE_MARGIN);
         let is_baseline = |stage: u32, age: Duration| stage > record.step || age > change_age;
+        let is_of_earlier_attempt = |age: Duration| {
+            record.earlier_attempts.is_some_and(|(began, ended)| {
+                let ended = ended.plus(limits::ROLLOUT_SETTLE_TIME);
+                age >= ended.age(seen.wall) && age < began.age(seen.wall)
+            })
+        };
         let is_watched = |flow: &FlowSelector<'_>| sample_key(record, flow).is_some();
         seen.window.read_new(&mut self.cursor, is_watched, |flow, age, counts| {
             let Some((service, stage)) = sample_key(record, flow) else { return };
+            if is_baseline(stage, age) && is_of_earlier_attempt(age) {
+                return;
+            }
             let requests = counts.requests;
             let counts = without_accepted(record, flow, counts);
             let counts = TrafficCounts { unanswered: Histogram::default(), ..counts };

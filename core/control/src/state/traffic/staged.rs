@@ -40,6 +40,9 @@ pub struct StagedRecord {
     pub halts: bool,
     pub began: Revision,
     pub began_at: Timestamp,
+    /// From when to when earlier attempts were in force. Their harm is no baseline for this one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub earlier_attempts: Option<(Timestamp, Timestamp)>,
     /// The current stage, counted from 1.
     pub step: u32,
     /// The revision that began or resumed the current stage.
@@ -267,6 +270,7 @@ impl State {
         let sides: Vec<[bool; 2]> = objects.iter().map(|it| self.sides(it)).collect();
         let halts = !plan.revert_access && new().any(|it| is_restrictive(&it.spec));
         self.fill_in(&mut plan, &objects);
+        let earlier_attempts = self.earlier_attempts(&objects, at.proposed_at);
         let record = StagedRecord {
             objects,
             services,
@@ -276,6 +280,7 @@ impl State {
             halts,
             began: at.revision,
             began_at: at.proposed_at,
+            earlier_attempts,
             step: 1,
             stepped: at.revision,
             since: at.proposed_at,
@@ -288,6 +293,25 @@ impl State {
         self.make_room_for_staged(&record)?;
         self.staged.insert(id, record);
         Ok(Some(summary))
+    }
+
+    /// The span of the unfinished changes of these objects that the retained metrics may show.
+    fn earlier_attempts(
+        &self,
+        objects: &[StagedObject],
+        now: Timestamp,
+    ) -> Option<(Timestamp, Timestamp)> {
+        let is_same = |old: &StagedObject| objects.iter().any(|new| new.key == old.key);
+        let mut spans: Vec<(Timestamp, Timestamp)> = Vec::new();
+        for record in self.staged.values().filter(|it| it.objects.iter().any(is_same)) {
+            spans.extend(record.earlier_attempts);
+            if record.phase != RolloutPhase::Done {
+                let end = if record.phase.is_active() { now } else { record.since };
+                spans.push((record.began_at, end));
+            }
+        }
+        spans.retain(|(_, end)| end.age(now) < limits::TRAFFIC_WINDOW_MAX);
+        spans.into_iter().reduce(|one, other| (one.0.min(other.0), one.1.max(other.1)))
     }
 
     /// Whether an object's change acts at the source gateway, and at the destination gateway.
