@@ -23,7 +23,7 @@ cat "$root"/usr/share/doc/rialto/{LICENSE,THIRD-PARTY-NOTICES.txt} >"$root/usr/s
 rm "$root"/usr/share/doc/rialto/{LICENSE,THIRD-PARTY-NOTICES.txt}
 install -d -m 0755 "$root/etc/rialto" "$root/usr/share/rialto"
 cp -r --no-preserve=mode deploy/helm "$root/usr/share/rialto"
-python3 -B deploy/release/manual.py "$root"
+python3 -B deploy/release/copy_manual.py "$root"
 
 # The newest glibc that the binary names. Packed relocations came with 2.36.
 libc="$(readelf --version-info "$binary" | sed 's/GLIBC_ABI_DT_RELR/GLIBC_2.36/' |

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Copies the manual into the Debian package, with links that work where it is installed.
 
-    manual.py ROOT    ROOT has the package's other files
+    copy_manual.py ROOT    ROOT has the package's other files
 
 A link to a file that the package lacks, such as source code, becomes text that names the file.
 """
