@@ -15,7 +15,7 @@ from harness.processes import PATIENCE_SECONDS, running, wait_for
 CHANGED_KINDS = (
     "clusters workspaces serviceexports httproutes tcproutes udproutes "
     "accesspolicies failoverpolicies trafficpolicies tenants roles rolebindings apitokens "
-    "guardrails servicesubsets"
+    "guardrails servicesubsets servicealiases externalservices"
 )
 
 
