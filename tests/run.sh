@@ -6,6 +6,7 @@
 #   run.sh networks [PYTEST ARGUMENT...]  sites behind NAT and a proxy
 #   run.sh stateful [PYTEST ARGUMENT...]  Kafka and Redis Cluster in such a site
 #   run.sh fast [PYTEST ARGUMENT...]      the gate's part of these, and manual/, model/ and runner/
+#   run.sh manual [PYTEST ARGUMENT...]    the manual's pages for Linux machines
 #   run.sh model [ARGUMENT...]            see model/__main__.py
 #   run.sh soak [ARGUMENT...]             see soak.py
 set -euo pipefail
@@ -31,7 +32,7 @@ download_libraries() {
   fi
 }
 
-if [ "$suite" != model ] && command -v go >/dev/null; then
+if [ "$suite" != model ] && [ "$suite" != manual ] && command -v go >/dev/null; then
   go build -C programs/go -buildvcs=false -o "$PROGRAMS/go" .
 fi
 if [ "$suite" = soak ]; then
@@ -47,6 +48,8 @@ elif [ "$suite" = fast ]; then
   set -- -m 'not slow' -o 'testpaths=clients manual model networks runner' "$@"
 elif [ "$suite" = networks ]; then
   set -- -o testpaths=networks -rP "$@"
+elif [ "$suite" = manual ]; then
+  set -- manual/test_machines.py "$@"
 elif [ "$suite" = stateful ]; then
   download_libraries kafka
   export KAFKA_LIBRARIES="$libraries"

@@ -47,7 +47,8 @@ load_base_images() {
   for applet in $(/bin/busybox --list); do
     [ "$applet" = busybox ] || ln -s busybox "$busybox/bin/$applet"
   done
-  image docker.io/library/busybox:1 "$busybox" /bin/sh
+  # Like the public image, it runs its arguments as a command.
+  image docker.io/library/busybox:1 "$busybox" /bin/env
   image docker.io/kubebox/pause:1 "$busybox" /bin/sleep 2147483647
   install -D "${KUBEBOX_COREDNS:-$programs/bin/coredns}" "$coredns/coredns"
   image docker.io/kubebox/coredns:1 "$coredns" /coredns

@@ -8,51 +8,6 @@ if [ -z "${KUBEBOX:-}" ] || [ -z "$traefik" ]; then
   return 0
 fi
 
-ingress_controller() {
-  cat <<X
-apiVersion: v1
-kind: Namespace
-metadata: {name: ingress}
----
-apiVersion: v1
-kind: ServiceAccount
-metadata: {name: traefik, namespace: ingress}
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRole
-metadata: {name: traefik}
-rules:
-- apiGroups: [""]
-  resources: [configmaps, namespaces, nodes, secrets, services]
-  verbs: [get, list, watch]
-- {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [get, list, watch]}
-- {apiGroups: [networking.k8s.io], resources: [ingresses, ingressclasses], verbs: [get, list, watch]}
----
-apiVersion: rbac.authorization.k8s.io/v1
-kind: ClusterRoleBinding
-metadata: {name: traefik}
-roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: traefik}
-subjects: [{kind: ServiceAccount, name: traefik, namespace: ingress}]
----
-apiVersion: v1
-kind: Pod
-metadata: {name: traefik, namespace: ingress}
-spec:
-  serviceAccountName: traefik
-  terminationGracePeriodSeconds: 0
-  containers:
-  - name: traefik
-    image: traefik:test
-    imagePullPolicy: Never
-    args:
-    - --global.checknewversion=false
-    - --entrypoints.web.address=:8000
-    - --providers.kubernetesingress=true
-    - --providers.kubernetesingress.allowexternalnameservices=true
-    readinessProbe: {tcpSocket: {port: 8000}, periodSeconds: 1}
-X
-}
-
 # ingress_to NAMESPACE SERVICE HOST
 ingress_to() {
   cat <<X
@@ -79,15 +34,10 @@ through_ingress() {
     "{ printf 'GET / HTTP/1.0\r\nHost: $1\r\n\r\n'; sleep 1; } | nc -w 5 $ingress_address 8000"
 }
 
-mkdir "$work/traefik"
-cp "$traefik" "$work/traefik/traefik"
-# A position-independent build, such as conda-forge's, needs the program loader but no library.
-loader=$(readelf --program-headers "$traefik" | sed -n 's/.*interpreter: \(.*\)]/\1/p')
-[ -z "$loader" ] || cp --parents --dereference "$loader" "$work/traefik"
-"$KUBEBOX" image "${KUBEBOX_EAST% *}" docker.io/library/traefik:test "$work/traefik" /traefik
+tests/kubernetes/traefik.sh "$traefik" "${KUBEBOX_EAST% *}" >"$work/traefik.yaml"
 k "$WEST" apply -f deploy/examples/kubernetes/hello.yaml >/dev/null
 k "$EAST" apply -f deploy/examples/kubernetes/client.yaml >/dev/null
-ingress_controller | k "$EAST" apply -f - >/dev/null
+k "$EAST" apply -f "$work/traefik.yaml" >/dev/null
 k "$EAST" --namespace shop wait --for condition=Ready pod/client --timeout 60s >/dev/null
 k "$EAST" --namespace ingress wait --for condition=Ready pod/traefik --timeout 60s >/dev/null
 ingress_address=$(k "$EAST" --namespace ingress get pod traefik -o 'jsonpath={.status.podIP}')
@@ -138,4 +88,4 @@ step "on all three paths, an AccessPolicy sees the controller's service account"
 r delete accesspolicy shop/hello-buyers --wait >/dev/null 2>&1
 k "$EAST" --namespace rialto delete ingress "$import_service" >/dev/null
 k "$EAST" delete -f "$work/ingress-slice.yaml" -f deploy/examples/kubernetes/ingress.yaml >/dev/null
-ingress_controller | k "$EAST" delete --ignore-not-found -f - >/dev/null
+k "$EAST" delete --ignore-not-found -f "$work/traefik.yaml" >/dev/null

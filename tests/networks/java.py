@@ -23,6 +23,14 @@ PROTECTED_EUREKA = f"http://{HOST}:8762/eureka"
 CREDENTIALS = "fleet:p-1"
 # These programs start often and do little.
 JAVA = ["java", "-XX:TieredStopAtLevel=1", "-Xshare:auto", "-XX:+UseSerialGC", "-Xmx512m"]
+EUREKA_OPTIONS = [
+    "--server.port=8761",
+    "--eureka.instance.hostname=localhost",
+    "--eureka.client.register-with-eureka=false",
+    "--eureka.client.fetch-registry=false",
+    "--eureka.server.response-cache-update-interval-ms=1000",
+    "--spring.cloud.zookeeper.enabled=false",
+]
 
 
 def is_installed() -> bool:
@@ -52,15 +60,7 @@ def java(site: Site, project: str, *arguments: str) -> Command:
 
 class Eureka(Program):
     def __init__(self, site: Site) -> None:
-        options = [
-            "--server.port=8761",
-            "--eureka.instance.hostname=localhost",
-            "--eureka.client.register-with-eureka=false",
-            "--eureka.client.fetch-registry=false",
-            "--eureka.server.response-cache-update-interval-ms=1000",
-            "--spring.cloud.zookeeper.enabled=false",
-        ]
-        super().__init__(site, "eureka", java(site, "spring", "rialto.Registry", *options))
+        super().__init__(site, "eureka", java(site, "spring", "rialto.Registry", *EUREKA_OPTIONS))
         home = site.home
         self.access_log = home / "eureka-access.log"
         (home / "users").write_text(CREDENTIALS.replace(":", ":{PLAIN}") + "\n")
