@@ -163,7 +163,7 @@ def test_explain_names_the_version_in_each_cluster(site: Site) -> None:
     _, printed = site.rialto("explain", "--from", "tests/client@west", "--to", "tests/denied")
     expected = "new version (generation 1) in east; previous version (no such object) in west"
     assert expected in " ".join(printed.split())
-    assert site.result("flaky", "--timeout", "1ms")[0] == 6
+    assert site.result("flaky", "--within", "1ms")[0] == 6
 
 
 @pytest.mark.parametrize("service", ["dead-backend", "timeout", "limit"])
@@ -208,13 +208,14 @@ def test_bad_input_changes_nothing(site: Site) -> None:
     change = CHANGES["dead-backend"]
     other = route("web", "web") | {"metadata": {"namespace": "other", "name": "web"}}
     shared = policy("TrafficPolicy", "dead", limits=[{"requests": 1, "scope": "Federation"}])
+    export = resource("ServiceExport", "new", {}) | {"apiVersion": "multicluster.x-k8s.io/v1beta1"}
     for objects, options, expected in [
         (change, ["--stages", "eats"], "no cluster is named eats"),
         (change, ["--stages", "rest,east"], "`--stages`: `rest` must be the last stage"),
         (change, ["--stages", "east", "--every", "1s"], "`--every`: expected 10s to"),
         ([*change, other], ["--stages", "east"], "stage one namespace at a time"),
         ([shared], ["--stages", "east"], "cannot change its limits or targets in stages"),
-        ([resource("ServiceExport", "new", {})], ["--stages", "east"], "apply it first"),
+        ([export], ["--stages", "east"], "apply it first"),
     ]:
         code, printed = site.stage(objects, *options)
         assert code != 0 and expected in printed, printed

@@ -61,7 +61,7 @@ impl RolloutOptions {
     after_help = "\
 Examples:
   rialto rollout
-  rialto rollout wait books/reviews --timeout 30m
+  rialto rollout wait books/reviews --within 30m
   rialto rollout pause books/reviews
   rialto rollout stop books/reviews --reason 'wrong release'"
 )]
@@ -83,7 +83,7 @@ enum RolloutSubcommand {
     /// Wait for the result
     ///
     /// The exit code is 0 if it is done, 1 if it was reverted, halted or stopped, 5 if a later
-    /// change replaced it, and 6 at the timeout.
+    /// change replaced it, and 6 if `--within` has passed.
     Wait(WaitArguments),
 }
 
@@ -94,7 +94,7 @@ struct WaitArguments {
     service: ServiceName,
     /// Stop waiting after this time; the rollout continues
     #[arg(long, value_name = "TIME", value_parser = duration::parse)]
-    timeout: Option<Duration>,
+    within: Option<Duration>,
     #[command(flatten)]
     api: ApiOptions,
 }
@@ -150,14 +150,14 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
 }
 
 async fn wait_for_result(arguments: WaitArguments) -> Result<Exit, CliError> {
-    let WaitArguments { service, timeout, api } = arguments;
+    let WaitArguments { service, within, api } = arguments;
     let (client, printer) = api.client_and_printer()?;
     let awaited = wait::of_service(wait::fetch(&client).await?, &service);
     if awaited.is_empty() {
         let text = format!("{service} has no rollout or staged change");
         return Err(CliError::new(Exit::NotFound, text).with_hint("`rialto rollout` lists them"));
     }
-    let (exit, ended) = wait::until_ended(&client, &printer, awaited, timeout).await?;
+    let (exit, ended) = wait::until_ended(&client, &printer, awaited, within).await?;
     if printer.is_structured() {
         printer.print(&serde_json::json!({ "items": ended }), |_| String::new())?;
     }
