@@ -34,7 +34,18 @@ pub fn read_objects<T>(
     })
 }
 
+/// The parser recurses, and the deepest valid text would overflow the stack of an agent's threads.
 fn parse(text: &str) -> Result<Vec<Located>, InputError> {
+    std::thread::scope(|scope| {
+        let builder = std::thread::Builder::new().stack_size(limits::PARSER_STACK_BYTES);
+        match builder.spawn_scoped(scope, || parse_on_this_thread(text)) {
+            Ok(parser) => parser.join().expect("the parser does not panic"),
+            Err(_) => parse_on_this_thread(text),
+        }
+    })
+}
+
+fn parse_on_this_thread(text: &str) -> Result<Vec<Located>, InputError> {
     let options = options(text, Booleans::Strict);
     match serde_saphyr::from_multiple_with_options::<Spanned<YamlNode>>(text, options) {
         Ok(documents) => Ok(documents.into_iter().map(Located::from).collect()),

@@ -31,7 +31,14 @@ fn a_no_break_space_is_named_only_if_it_is_the_cause() {
         "name: a\nports: []\n---\nname: b\n",
     ];
     let errors = texts.map(|text| read(text).expect_err(text));
-    expect![[r#""#]].assert_eq(&errors.join("\n"));
+    expect![[r#"
+            line 1, column 6: this is a no-break space (U+00A0); write plain spaces
+            line 1, column 5: this is a no-break space (U+00A0); write plain spaces
+            line 4, column 1: this is a no-break space (U+00A0); write plain spaces
+            line 2, column 10: `ports[0][0]`: expected a number, 1 to 65535
+            line 4, column 1: this file must be one document; remove the `---` before this line
+        "#]]
+    .assert_eq(&(errors.join("\n") + "\n"));
 }
 
 #[test]

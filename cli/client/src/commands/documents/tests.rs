@@ -261,11 +261,8 @@ fn a_cluster_that_does_not_mention_its_drain_is_sent_without_it() {
 
 #[test]
 fn excessive_nesting_is_reported() {
-    let deep = || parse("a.yaml", &format!("{}{}", "[".repeat(99), "]".repeat(99)), None);
-    // Use the stack size of a main thread: a test thread's stack is too small in an unoptimised
-    // build.
-    let thread = std::thread::Builder::new().stack_size(8 << 20).spawn(deep).expect("a thread");
-    let faults = thread.join().expect("no panic").expect_err("too deep");
+    let deep = format!("{}{}", "[".repeat(99), "]".repeat(99));
+    let faults = parse("a.yaml", &deep, None).expect_err("too deep");
     assert!(faults[0].contains("nested more than 64 levels"), "{faults:?}");
 }
 

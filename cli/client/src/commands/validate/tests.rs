@@ -39,24 +39,88 @@ const TENANT: &str = "{apiVersion: rialto.dev/v1alpha1, kind: Tenant, metadata: 
 #[test]
 fn each_object_is_checked_by_the_parser_of_its_reader() {
     let both = format!("{ROUTE}---\n{TENANT}");
-    check(None, &[GATEWAY, &both], expect![[r#""#]]);
-    check(Some(Reader::Federation), &[GATEWAY], expect![[r#""#]]);
-    check(Some(Reader::Edge), &[TENANT, ""], expect![[r#""#]]);
+    check(
+        None,
+        &[GATEWAY, &both],
+        expect![[r#"
+            no errors in 2 files: 1 object for `rialto apply`, 2 for an edge
+        "#]],
+    );
+    check(
+        Some(Reader::Federation),
+        &[GATEWAY],
+        expect![[r#"
+            error: a.yaml:2:7: a Gateway stays in its cluster: apply it with kubectl, or in a fleet put it into the directory that `edge.objects` of the agent's configuration names
+            1 error in 1 file
+        "#]],
+    );
+    check(
+        Some(Reader::Edge),
+        &[TENANT, ""],
+        expect![[r#"
+            error: a.yaml:1:41: Tenant default/a: `kind`: expected Gateway, HTTPRoute, GRPCRoute, TLSRoute, TCPRoute, UDPRoute, ListenerSet, ReferenceGrant, BackendTLSPolicy, Namespace or ConfigMap
+            error: b.yaml: is empty, which an agent and `apply --prune` refuse; delete it
+            2 errors in 2 files
+        "#]],
+    );
 }
 
 #[test]
 fn errors_of_all_files_name_their_line() {
     let (gateway, route) = (GATEWAY.replace("80", "http"), ROUTE.replace("rules", "rule"));
-    check(None, &[&gateway, &route], expect![[r#""#]]);
-    check(None, &[TENANT, TENANT], expect![[r#""#]]);
+    check(
+        None,
+        &[&gateway, &route],
+        expect![[r#"
+            error: a.yaml:7:24: Gateway shop/public: `spec.listeners[0].port`: expected a number, 1 to 65535, found "http"
+            error: b.yaml:7:5: HTTPRoute shop/web: `spec.rule`: is not a field of a route; remove it
+            2 errors in 2 files
+        "#]],
+    );
+    check(
+        None,
+        &[TENANT, TENANT],
+        expect![[r#"
+            error: b.yaml:1:1: Tenant a is there already, at a.yaml:1:1; keep one
+            1 error in 2 files
+        "#]],
+    );
     let long = TENANT.replace("}}", &format!("}}, spec: {{description: {}}}}}", "a".repeat(5_000)));
-    check(None, &[&long], expect![[r#""#]]);
+    check(
+        None,
+        &[&long],
+        expect![[r#"
+            error: a.yaml:1:90: Tenant a: field `spec.description`: has 5000 characters, at most 4096 are allowed; shorten it
+            1 error in 1 file
+        "#]],
+    );
 }
 
 #[test]
 fn what_an_agent_would_not_serve_is_a_warning() {
-    check(None, &[ROUTE], expect![[r#""#]]);
+    check(
+        None,
+        &[ROUTE],
+        expect![[r#"
+            warning: a.yaml:1:1: HTTPRoute shop/web: none of its parents is a Gateway in these files; a service as the parent needs `group: multicluster.x-k8s.io` and `kind: ServiceImport`
+            no errors in 1 file: 0 objects for `rialto apply`, 1 for an edge
+        "#]],
+    );
     let conflict = format!("{GATEWAY}  - {{name: tcp, port: 80, protocol: TCP}}\n");
-    check(None, &[&conflict], expect![[r#""#]]);
-    check(None, &[GATEWAY, &ROUTE.replace("public", "public, sectionName: x")], expect![[r#""#]]);
+    check(
+        None,
+        &[&conflict],
+        expect![[r#"
+            warning: a.yaml:1:1: Gateway shop/public: listener http: ProtocolConflict: listener tcp uses port 80 for TCP; give one of them another port
+            no errors in 1 file: 0 objects for `rialto apply`, 1 for an edge
+        "#]],
+    );
+    check(
+        None,
+        &[GATEWAY, &ROUTE.replace("public", "public, sectionName: x")],
+        expect![[r#"
+            warning: b.yaml:1:1: HTTPRoute shop/web: NoMatchingParent: no listener of Gateway shop/public matches the parent reference; check its `sectionName` and `port`, and the parent's status
+            no errors in 2 files: 0 objects for `rialto apply`, 2 for an edge
+        "#]],
+    );
 }
