@@ -101,7 +101,10 @@ pub fn parse(text: &str) -> Result<FileObjects, Vec<InputError>> {
 /// Returns the object with its title. Other fields, such as the `status` that kubectl prints, are
 /// ignored.
 pub fn parse_object(tree: &Located) -> Result<(String, FileObject), InputError> {
-    let json = tree.to_json();
+    let mut json = tree.to_json();
+    if let Some(fields) = json.as_object_mut() {
+        fields.extend(["metadata", "data"].map(|name| (name.to_owned(), tree.texts_in(name))));
+    }
     let Some(kind) = json["kind"].as_str() else {
         let wanted = "expected an object with `kind`, `metadata` and `spec`";
         return Err(InputError::at(tree.position, wanted));
@@ -175,13 +178,8 @@ fn parse_body(kind: &str, meta: ObjectMeta, json: &Value) -> Result<FileObject, 
     })
 }
 
-/// A scalar as text: a value such as `100` or `true` needs no quotes.
 fn text_of(value: &Value) -> Option<String> {
-    match value {
-        Value::String(text) => Some(text.clone()),
-        Value::Bool(_) | Value::Number(_) => Some(value.to_string()),
-        Value::Null | Value::Array(_) | Value::Object(_) => None,
-    }
+    value.as_str().map(str::to_owned)
 }
 
 fn texts_of(field: &str, map: &Value) -> Result<BTreeMap<String, String>, FieldError> {

@@ -1,6 +1,7 @@
 //! A tree of YAML (and so of JSON) that records each value's source position.
 
 use std::fmt;
+use std::ops::Range;
 
 use rialto_types::resource::validate::FieldError;
 use serde::de::{Deserialize, Deserializer, Error as _, MapAccess, SeqAccess, Visitor};
@@ -27,6 +28,10 @@ impl From<Location> for LineColumn {
 pub struct Located {
     pub position: LineColumn,
     pub node: YamlNode,
+    /// The bytes that define a scalar; for an alias, those of its anchor's value.
+    source: Option<Range<usize>>,
+    /// The text of a number or boolean, such as `1.10`.
+    written: Option<String>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -67,11 +72,44 @@ impl InputError {
 
 impl From<Spanned<YamlNode>> for Located {
     fn from(spanned: Spanned<YamlNode>) -> Self {
-        Self { position: spanned.referenced.into(), node: spanned.value }
+        let span = spanned.defined.span();
+        let source = span.byte_offset().zip(span.byte_len()).and_then(|(start, length)| {
+            Some(usize::try_from(start).ok()?..usize::try_from(start + length).ok()?)
+        });
+        Self { position: spanned.referenced.into(), node: spanned.value, source, written: None }
     }
 }
 
 impl Located {
+    /// Records how numbers and booleans are spelled in `text`, from which the tree was parsed.
+    pub(crate) fn keep_spelling(&mut self, text: &str) {
+        let written = self.source.clone().and_then(|source| text.get(source)).map(str::trim);
+        match &mut self.node {
+            YamlNode::Scalar(Value::Bool(_) | Value::Number(_)) => {
+                self.written = written.map(|it| it.trim_matches(['"', '\'']).to_owned());
+            }
+            // The parser's text for what is too large for a number, such as the hash `1234e567`.
+            YamlNode::Scalar(Value::String(value))
+                if matches!(value.as_str(), ".inf" | "-.inf") =>
+            {
+                if let Some(written) = written.filter(|it| it.parse::<f64>().is_ok()) {
+                    written.clone_into(value);
+                }
+            }
+            YamlNode::Scalar(_) => {}
+            YamlNode::List(items) => {
+                for item in items {
+                    item.keep_spelling(text);
+                }
+            }
+            YamlNode::Fields(fields) => {
+                for field in fields {
+                    field.value.keep_spelling(text);
+                }
+            }
+        }
+    }
+
     /// The items of a list as the API and `kubectl` print it, or the document itself.
     pub(crate) fn items(&self) -> Vec<&Located> {
         match self.field("items").map(|field| &field.value.node) {
@@ -88,11 +126,26 @@ impl Located {
     }
 
     pub fn to_json(&self) -> Value {
+        self.to_json_with(false)
+    }
+
+    /// The value of a field that holds only texts: `1.10` and `true` need no quotes there.
+    pub(crate) fn texts_in(&self, name: &str) -> Value {
+        self.field(name).map_or(Value::Null, |field| field.value.to_json_with(true))
+    }
+
+    fn to_json_with(&self, as_written: bool) -> Value {
         match &self.node {
-            YamlNode::Scalar(value) => value.clone(),
-            YamlNode::List(items) => Value::Array(items.iter().map(Located::to_json).collect()),
+            YamlNode::Scalar(value) => match &self.written {
+                Some(written) if as_written => Value::String(written.clone()),
+                _ => value.clone(),
+            },
+            YamlNode::List(items) => {
+                Value::Array(items.iter().map(|item| item.to_json_with(as_written)).collect())
+            }
             YamlNode::Fields(fields) => {
-                let pairs = fields.iter().map(|field| (field.name.clone(), field.value.to_json()));
+                let pairs =
+                    fields.iter().map(|it| (it.name.clone(), it.value.to_json_with(as_written)));
                 Value::Object(pairs.collect::<Map<_, _>>())
             }
         }

@@ -5,7 +5,7 @@ use std::fmt;
 use rialto_types::text::humanize_error;
 use serde::de::DeserializeOwned;
 use serde_path_to_error::Segment;
-use serde_saphyr::{Options, Spanned, UserMessageFormatter};
+use serde_saphyr::{NonFiniteFloatPolicy, Options, Spanned, UserMessageFormatter};
 
 use crate::limits;
 use crate::located::{InputError, LineColumn, Located, YamlNode};
@@ -46,9 +46,17 @@ fn parse(text: &str) -> Result<Vec<Located>, InputError> {
 }
 
 fn parse_on_this_thread(text: &str) -> Result<Vec<Located>, InputError> {
-    let options = options(text, Booleans::Strict);
+    // Offsets must count from where the parser starts.
+    let text = text.trim_start_matches('\u{feff}');
+    let mut options = options(text, Booleans::Strict);
+    options.non_finite_float_policy = NonFiniteFloatPolicy::AsString;
+    let to_tree = |document: Spanned<YamlNode>| {
+        let mut tree = Located::from(document);
+        tree.keep_spelling(text);
+        tree
+    };
     match serde_saphyr::from_multiple_with_options::<Spanned<YamlNode>>(text, options) {
-        Ok(documents) => Ok(documents.into_iter().map(Located::from).collect()),
+        Ok(documents) => Ok(documents.into_iter().map(to_tree).collect()),
         Err(error) => Err(InputError {
             position: error.location().map(LineColumn::from),
             message: humanize_error(&reason_of(&error)),

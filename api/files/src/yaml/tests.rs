@@ -58,3 +58,16 @@ fn a_gateway_file_is_read_however_it_is_written() {
         assert_eq!(read(&text), read(plain), "{text}");
     }
 }
+
+#[test]
+fn unquoted_texts_of_a_gateway_file_stay_as_written() {
+    for written in ["1.10", "0x10", "007", "1e3", "1234e567", "-1234e567", "True", "+1"] {
+        let text = format!(
+            "# ü\r\nkind: ConfigMap\r\nmetadata: {{name: 1.10, namespace: 010}}\r\n\
+             data:\r\n  a: &a {written} # note\r\n  b: *a\r\n"
+        );
+        let found = edge::parse(&text).expect(&text).remove("ConfigMap 010/1.10");
+        let Some(FileObject::ConfigMap(_, data)) = &found else { panic!("{text}: {found:?}") };
+        assert_eq!(Vec::from_iter(data.values().map(String::as_str)), [written, written]);
+    }
+}
