@@ -12,7 +12,7 @@ use std::time::Duration;
 pub const ERROR_TEXT_CHARS_MAX: usize = 120;
 /// Bytes of all labels, or all annotations, of one object (Kubernetes allows 256 KiB in all).
 pub const METADATA_BYTES_MAX: usize = 64 * 1024;
-/// Characters of an object's `description`: a page of text. Tables and the history repeat it.
+/// Characters of a `description` without a warning: a page of text. The history repeats it.
 pub const DESCRIPTION_CHARS_MAX: usize = 4_096;
 
 // resources

@@ -263,18 +263,13 @@ impl Document {
         Ok(Resource { metadata: self.metadata.clone(), spec })
     }
 
-    /// Like [`Self::into_resource`], for what a user submits. It also applies the limits that
-    /// earlier releases lacked, which must not keep a stored object from being reverted.
-    pub fn into_submitted_resource(self) -> Result<Resource, Error> {
-        let subject = self.subject();
-        let length = self.spec["description"].as_str().map_or(0, |it| it.chars().count());
-        let resource = self.into_resource()?;
+    /// A warning of a long description. It is no error, because releases have accepted any length.
+    pub fn description_warning(&self) -> Option<String> {
+        let length = self.spec["description"].as_str()?.chars().count();
         let max = limits::DESCRIPTION_CHARS_MAX;
-        if length > max {
-            let reason = format!("has {length} characters, at most {max} are allowed; shorten it");
-            return Err(Error::Field { subject, field: "spec.description".into(), reason });
-        }
-        Ok(resource)
+        (length > max).then(|| {
+            format!("field `spec.description` has {length} characters; shorten it to {max}")
+        })
     }
 
     /// Parses and validates the resource, dropping server-managed fields.

@@ -155,7 +155,7 @@ struct Draft<'a> {
 impl Draft<'_> {
     fn put(&mut self, document: Document) -> ApiResult<(Key, WriteResponse)> {
         let keeps_drain = document.spec.get("drained").is_none();
-        let mut resource = document.into_submitted_resource()?;
+        let mut resource = document.into_resource()?;
         let key = resource.key();
         if keeps_drain && let Spec::Cluster(spec) = &mut resource.spec {
             let current = self.state.resource(&key).map(|current| &current.spec);

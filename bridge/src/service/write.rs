@@ -137,7 +137,8 @@ fn newer_format(written: &WriteResponse, state: &State) -> Option<Format> {
 }
 
 /// Adds a warning for each part of the written object that cannot take effect.
-fn with_problems(written: WriteResponse, state: &State) -> WriteResponse {
+fn with_problems(mut written: WriteResponse, state: &State) -> WriteResponse {
+    written.warnings.extend(written.after.as_deref().and_then(Document::description_warning));
     let key = written.after.as_deref().and_then(Document::key);
     let Some(resource) = key.as_ref().and_then(|key| state.resource(key)) else { return written };
     let warnings = problems::find(state, resource).into_iter().map(|problem| {

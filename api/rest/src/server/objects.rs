@@ -185,7 +185,7 @@ pub(super) async fn put(
     let refused = |error| ApiError(Problem::from(error));
     let document = Document::from_json(&body).map_err(refused)?;
     let keeps_drain = key.kind == Kind::Cluster && document.spec.get("drained").is_none();
-    let resource = document.into_submitted_resource().map_err(refused)?;
+    let resource = document.into_resource().map_err(refused)?;
     if resource.key() != key {
         let problem = Problem::new(Code::Invalid, "the path names another object than the body")
             .with_field("metadata.name")

@@ -229,7 +229,7 @@ pub(super) fn parse_resource(
         return Err(InputError::at(tree.position_of("spec.parentRefs"), reason));
     }
     let json = json.to_string();
-    let parsed = Document::from_json(json.as_bytes()).and_then(Document::into_submitted_resource);
+    let parsed = Document::from_json(json.as_bytes()).and_then(Document::into_resource);
     parsed.map_err(|error| {
         let reason = if let Error::Field { reason, .. } = &error { reason.as_str() } else { "" };
         let place = tree.position_of_error(error.field().unwrap_or_default(), reason);

@@ -85,15 +85,6 @@ fn errors_of_all_files_name_their_line() {
             1 error in 2 files
         "#]],
     );
-    let long = TENANT.replace("}}", &format!("}}, spec: {{description: {}}}}}", "a".repeat(5_000)));
-    check(
-        None,
-        &[&long],
-        expect![[r#"
-            error: a.yaml:1:90: Tenant a: field `spec.description`: has 5000 characters, at most 4096 are allowed; shorten it
-            1 error in 1 file
-        "#]],
-    );
 }
 
 #[test]
