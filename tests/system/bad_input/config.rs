@@ -99,3 +99,26 @@ fn config_and_registry_can_be_validated_without_starting() {
     assert!(logged.contains("fleet.yaml:2:42: `services[0].ports[0].port`: expected"), "{logged}");
     assert!(!data.exists(), "nothing was started");
 }
+
+#[test]
+fn a_check_warns_of_a_missing_directory_and_fails_on_a_broken_file() -> std::io::Result<()> {
+    let dir = tempfile::tempdir()?;
+    let [settings, registry, objects] =
+        ["agent.yaml", "fleet.yaml", "objects"].map(|name| dir.path().join(name));
+    fs::write(&registry, "services:\n- {namespace: a, name: b, ports: [{port: 80}]}\n")?;
+    let config = serde_json::json!({
+        "dataFolder": "/d",
+        "socket": "/s",
+        "registry": {"static": registry},
+        "backendTls": {"objects": objects},
+    });
+    fs::write(&settings, config.to_string())?;
+    let (code, logged) = run("agent", &settings, &["--check"]);
+    assert!(code == Some(0) && logged.contains("objects` does not exist"), "{logged}");
+
+    fs::create_dir(&objects)?;
+    fs::write(objects.join("a.yaml"), "kind: [")?;
+    let (code, logged) = run("agent", &settings, &["--check"]);
+    assert!(code == Some(1) && logged.contains("a.yaml"), "{logged}");
+    Ok(())
+}

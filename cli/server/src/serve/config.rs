@@ -167,6 +167,11 @@ pub(super) fn check_files(path: &Path, config: &impl ComponentConfig) -> anyhow:
         agent.edge.iter().map(|edge| &edge.objects).chain(&agent.backend_tls.objects)
     });
     for directory in directories {
+        if matches!(directory.try_exists(), Ok(false)) {
+            let directory = directory.display();
+            print::warnings([format!("`{directory}` does not exist; the agent will wait for it")]);
+            continue;
+        }
         let errors = rialto_agent::edge::directory_errors(directory);
         if !errors.is_empty() {
             bail!("the files in `{}` cannot be used\n{}", directory.display(), errors.join("\n"));
