@@ -24,7 +24,7 @@ pub(crate) struct InputFiles {
     pub(crate) given: String,
     /// `-` is stdin.
     pub(crate) files: Vec<PathBuf>,
-    /// The subdirectories that were not read.
+    /// The subdirectories that were not read, and broken links that may stand for one.
     pub(crate) skipped: Vec<PathBuf>,
 }
 
@@ -40,8 +40,10 @@ impl InputFiles {
             if !path.is_dir() {
                 found.files.push(path);
             } else if visited.insert(real_path(&path)) {
-                let (directories, files): (Vec<_>, Vec<_>) =
-                    list(&path)?.into_iter().partition(|it| it.is_dir());
+                // A broken link without an extension may stand for a directory.
+                let (directories, files): (Vec<_>, Vec<_>) = list(&path)?
+                    .into_iter()
+                    .partition(|it| it.is_dir() || it.extension().is_none());
                 found.files.extend(files);
                 match options.recursive {
                     true => waiting.extend(directories.into_iter().rev()),
@@ -55,7 +57,7 @@ impl InputFiles {
             }
         }
         found.skipped.retain(|directory| !visited.contains(&real_path(directory)));
-        print::warnings(found.skipped.iter().map(|directory| {
+        print::warnings(found.skipped.iter().filter(|it| it.is_dir()).map(|directory| {
             format!("`{}` is a directory, and is skipped; `-R` reads it", directory.display())
         }));
         Ok(found)
