@@ -26,11 +26,16 @@ fn record(entry: &HistoryEntry) -> String {
 }
 
 /// Quotes a text, and keeps it on one line. A spreadsheet would run one that starts like a formula,
-/// so that gets an apostrophe in front.
+/// so that gets an apostrophe in front. So does each part after a `;`, where some split the line.
+/// Tabs become spaces, so nothing splits there.
 fn field(text: &str) -> String {
     let text = text.replace(char::is_control, " ").replace('"', "\"\"");
-    let is_formula = text.trim_start().starts_with(['=', '+', '-', '@', '＝', '＋', '－', '＠']);
-    format!("\"{}{text}\"", if is_formula { "'" } else { "" })
+    let parts = text.split(';').map(|part| {
+        let start = part.trim_start_matches(|it: char| it.is_whitespace() || it == '"');
+        let is_formula = start.starts_with(['=', '+', '-', '@', '＝', '＋', '－', '＠']);
+        format!("{}{part}", if is_formula { "'" } else { "" })
+    });
+    format!("\"{}\"", Vec::from_iter(parts).join(";"))
 }
 
 #[cfg(test)]
