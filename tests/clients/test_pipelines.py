@@ -63,6 +63,28 @@ def test_a_dump_changes_nothing_and_fills_an_empty_federation(federation, tmp_pa
         assert empty.rialto("get", "all", "-o", "yaml") == dump
 
 
+def test_a_long_description_is_only_a_warning(federation):
+    tenant = json.dumps(global_object("Tenant", "long", {"description": "a" * 5000}))
+    code, output, errors = run(federation, "apply", "-f", "-", stdin=tenant)
+    assert code == 0 and "`spec.description` has 5000 characters" in output + errors
+    assert run(federation, "apply", "-f", "-", stdin=tenant)[0] == 0
+    assert run(federation, "delete", "-f", "-", stdin=tenant)[0] == 0
+
+
+def test_a_broken_link_that_may_be_a_directory_stops_only_recursion_and_pruning(
+    federation, tmp_path
+):
+    git = tmp_path / "git"
+    git.mkdir()
+    write(git / "kept.yaml", global_object("Tenant", "kept", team="a"))
+    (git / "result").symlink_to("missing")
+    code, _, errors = run(federation, "apply", "-f", git)
+    assert code == 0 and "result" not in errors
+    for options in [("-R",), PRUNE]:
+        code, _, errors = run(federation, "apply", "-f", git, *options)
+        assert code != 0 and "result" in errors
+
+
 def test_pruning_stops_at_every_doubt(federation, tmp_path):
     git = tmp_path / "git"
     (git / "team").mkdir(parents=True)
