@@ -171,6 +171,10 @@ pub(super) fn control_actions(
         changes.retain(|it| it.1.phase.is_active());
         rollout = rollout.filter(|phase| phase.is_active());
     }
+    // Stopping a canary must not also revert a staged policy, nor need the right to.
+    if rollout.is_some_and(|phase| phase.is_active()) {
+        changes.clear();
+    }
     let mut actions = Vec::new();
     if rollout.is_some() || changes.is_empty() {
         actions.push(state.control_action(service, steer)?);
@@ -179,7 +183,9 @@ pub(super) fn control_actions(
         // Who may shift traffic must not thereby undo a policy.
         for object in record.objects.iter().filter(|it| it.key.kind.category() != Category::Route) {
             if let Some(policy) = state.resource(&object.key) {
-                permissions.check_change(state, &object.key, Some(policy))?;
+                let reverts = steer == RolloutControl::Stop && record.phase.is_active();
+                let after = if reverts { object.previous.as_ref() } else { Some(policy) };
+                permissions.check_change(state, &object.key, after)?;
             }
         }
         let order = RolloutTransition::Steer(steer);

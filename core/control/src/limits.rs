@@ -115,6 +115,9 @@ pub(crate) const ROLLOUTS_MAX: usize = 1_024;
 /// How much longer than `every` a step may wait for its guards by default: enough for 100 requests
 /// at 1 % of five requests a second.
 pub(crate) const ROLLOUT_OVERTIME_DEFAULT: Duration = Duration::from_secs(3_600);
+/// Staged changes under way in one workspace, or in a namespace without one. Halted changes never
+/// end by themselves, so one team could otherwise take all of `ROLLOUTS_MAX`.
+pub(crate) const STAGED_PER_WORKSPACE_MAX: usize = 128;
 /// The share of errors, and of denials, that a staged change without guards may add: 1 %.
 pub(crate) const STAGED_FAILURES_DEFAULT_PPM: u32 = 10_000;
 /// The share of a stage's calls that a TrafficPolicy may drive to other clusters by default: 10 %.

@@ -263,6 +263,7 @@ impl State {
             };
             return Err(ApplyError::InUse { key: key.clone(), by, hint });
         }
+        self.check_unused_by_staged(key, &Reference::Cluster(name.clone()))?;
         // A dead cluster cannot withdraw its exports, so draining it is accepted instead.
         let drained = self.cluster_spec(name).is_some_and(|spec| spec.drained);
         let Some(record) = self.clusters.get(name) else { return Ok(()) };

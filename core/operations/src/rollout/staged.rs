@@ -262,8 +262,8 @@ fn sample_key<'a>(
     record: &'a StagedRecord,
     flow: &FlowSelector<'_>,
 ) -> Option<(&'a ServiceName, u32)> {
-    let service =
-        flow.service.into_iter().chain(flow.backend).find_map(|it| record.services.get(it))?;
+    let mut names = flow.service.into_iter().chain(flow.backend);
+    let service = names.find_map(|it| record.services.get(it).or(record.subsets.get(it)))?;
     // A call that the caller's own cluster refuses has no destination.
     let destination = record.acts_at_destination.then(|| flow.to.unwrap_or(flow.from));
     let clusters = record.acts_at_source.then_some(flow.from).into_iter().chain(destination);

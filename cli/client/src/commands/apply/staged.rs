@@ -152,11 +152,19 @@ async fn predicted_denials(
     let over = Some(limits::TRAFFIC_WINDOW_MAX);
     let request = PlanRequest { apply: objects.to_vec(), over, ..PlanRequest::default() };
     let denials = client.plan(&request).await?.impact.denials;
-    let callers = denials.into_iter().map(|denial| match denial.caller.identity {
-        Some(identity) => identity.to_string(),
-        None => denial.caller.cluster.to_string(),
-    });
-    Ok(callers.collect::<BTreeSet<String>>().into_iter().collect())
+    let (mut active, mut idle) = (BTreeSet::<String>::new(), BTreeSet::<String>::new());
+    for caller in denials.into_iter().map(|denial| denial.caller) {
+        let name = match caller.identity {
+            Some(identity) => identity.to_string(),
+            None => caller.cluster.to_string(),
+        };
+        let callers = if caller.last_served.is_none() { &mut active } else { &mut idle };
+        callers.insert(name);
+    }
+    print::warnings(idle.difference(&active).map(|name| {
+        format!("{name} would be denied too, but has not called lately, so its denials count")
+    }));
+    Ok(active.into_iter().collect())
 }
 
 fn describe(change: Option<&StagedChange>, options: &ChangeOptions) -> String {

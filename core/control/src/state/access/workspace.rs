@@ -155,7 +155,7 @@ impl State {
         let policies = self.objects.referrers(&Reference::Workspace(key.name.clone()));
         let by: Vec<String> = policies.map(|policy| policy.key().to_string()).collect();
         if by.is_empty() {
-            return Ok(());
+            return self.check_unused_by_staged(key, &Reference::Workspace(key.name.clone()));
         }
         let hint = "remove the workspace's name from these objects first";
         Err(ApplyError::InUse { key: key.clone(), by, hint })

@@ -176,7 +176,7 @@ impl State {
     fn claim_for(&self, cluster: &ClusterName, statement: Statement, at: ApplyContext) -> Claim {
         let statement = self.within_limits(cluster, statement);
         let is_granted = self.may_state(cluster, &statement.key);
-        if let Some(reverted) = self.reverted_claim(&statement, is_granted) {
+        if let Some(reverted) = self.reverted_claim(cluster, &statement, is_granted) {
             return reverted;
         }
         let previous = self.statements.claim(cluster, &statement.key);
@@ -298,7 +298,7 @@ fn targets_of(statement: &Statement) -> Vec<ServiceName> {
 }
 
 /// The policy that denies every call to the targets of an invalid AccessPolicy.
-fn denial_of(statement: &Statement) -> Option<Spec> {
+pub(super) fn denial_of(statement: &Statement) -> Option<Spec> {
     let names: BTreeSet<ResourceName> =
         targets_of(statement).into_iter().map(|service| service.name).collect();
     let target =

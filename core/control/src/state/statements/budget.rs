@@ -57,14 +57,17 @@ impl State {
 
     /// Puts refused statements in force where a change has made room, because Kubernetes does not
     /// send an unchanged object again.
-    pub(super) fn retry_over_budget(&mut self, effect: &mut Effect, at: ApplyContext) {
+    pub(in crate::state) fn retry_over_budget(&mut self, effect: &mut Effect, at: ApplyContext) {
         if self.statements.over_budget.is_empty() {
             return;
         }
         let waiting = self.statements.over_budget.clone();
         let keys = || effect.changes.iter().map(|change| &change.key);
         let mut changed: Vec<_> = keys().filter_map(|key| key.namespace.as_ref()).collect();
-        if keys().any(|key| key.kind == Kind::Workspace) {
+        let has_ended_stages = self
+            .staged_changes()
+            .any(|(_, it)| !it.phase.is_active() && it.since == at.proposed_at);
+        if has_ended_stages || keys().any(|key| key.kind == Kind::Workspace) {
             changed.extend(waiting.keys());
         }
         let workspaces: BTreeSet<_> =
@@ -76,7 +79,9 @@ impl State {
             let mut refusals = 0;
             for (key, cluster) in matching(&waiting, &patterns).flat_map(|it| it.keys()) {
                 let Some(claim) = self.statements.claim(cluster, key) else { continue };
-                if self.check_stated_budget(&claim.statement).is_ok() {
+                let has_room =
+                    claim.statement.staged.is_none() || self.check_staged_room(&[key]).is_ok();
+                if has_room && self.check_stated_budget(&claim.statement).is_ok() {
                     effect.absorb(self.apply_statement(cluster, claim.statement.clone(), at));
                 } else {
                     refusals += 1;

@@ -46,7 +46,14 @@ impl State {
         for key in keys {
             let is_deleted = effect.touched.contains(&key) && self.objects.get(&key).is_none();
             let record = self.statements.record(&key);
-            effect.absorb(self.resolve(record, at));
+            let was_users =
+                is_deleted && effect.changes.iter().any(|it| it.key == key && !it.is_stated());
+            let merged = if was_users {
+                self.write_winner(record, false, at)
+            } else {
+                self.resolve(record, at)
+            };
+            effect.absorb(merged);
             let owner = self.objects.get(&key).and_then(|it| it.metadata.stating_cluster());
             if let Some(cluster) = owner.filter(|_| is_deleted) {
                 effect.warnings.push(format!("{key} stays, as cluster {cluster} states it"));

@@ -40,7 +40,18 @@ impl State {
     }
 
     /// Like `resolve`, and replaces an object that a user wrote.
-    pub(super) fn put_in_force(&mut self, mut record: StatedObject, at: ApplyContext) -> Effect {
+    pub(super) fn put_in_force(&mut self, record: StatedObject, at: ApplyContext) -> Effect {
+        let may_stage = !self.is_user_written(&record.key);
+        self.write_winner(record, may_stage, at)
+    }
+
+    /// What replaces a user's object is not staged: it has no stated version to go back to.
+    pub(super) fn write_winner(
+        &mut self,
+        mut record: StatedObject,
+        may_stage: bool,
+        at: ApplyContext,
+    ) -> Effect {
         let key = record.key.clone();
         let current = self.objects.get(&key).cloned();
         let silent = &self.statements.silent;
@@ -57,7 +68,7 @@ impl State {
         if is_restricted_anew || in_force != record.in_force {
             record.changed = at.revision;
         }
-        let new = in_force.clone().filter(|_| in_force != record.in_force);
+        let new = in_force.clone().filter(|_| may_stage && in_force != record.in_force);
         let record = StatedObject { in_force, restrictions, ..record };
         let mut effect = if let Some(object) = object {
             self.write_in_stages(record, new.as_ref(), object, at)

@@ -1,10 +1,12 @@
 //! Stages the changes of objects whose statements have a plan, and keeps a reverted one reverted.
 
+use rialto_types::id::ClusterName;
 use rialto_types::object::{Key, Resource, Spec};
 use rialto_types::resource::owner::Owner;
 use rialto_types::resource::staged::{StagedPlan, is_stageable};
 use rialto_types::resource::statement::{Statement, StatementVerdict};
 
+use super::apply::denial_of;
 use super::{Claim, StatedObject};
 use crate::size::json_bytes;
 use crate::state::{ApplyContext, Effect, State};
@@ -20,19 +22,41 @@ impl State {
         at: ApplyContext,
     ) -> Effect {
         let key = record.key.clone();
-        let is_stageable = is_stageable(key.kind) && !self.is_user_written(&key);
-        let plan = new.filter(|_| is_stageable).and_then(|spec| record.plan_for(spec));
+        let plan = new.filter(|_| is_stageable(key.kind)).and_then(|spec| record.plan_for(spec));
         let staged =
             plan.and_then(|plan| Some((plan.clone(), self.staged_object(&key, &resource.spec)?)));
+        if staged.is_some()
+            && let Err(refused) = self.check_staged_room(&[&key])
+        {
+            return self.wait_for_room(record, &refused.to_string(), at);
+        }
         let mut effect = self.write_stated(resource, owner, at);
         self.statements.put(record);
         let Some((plan, object)) = staged else { return effect };
-        match self.record_staged(vec![object.clone()], plan, at) {
-            Ok(summary) => effect.summary = summary.unwrap_or(effect.summary),
-            // A statement cannot be rejected, and must not skip its stages.
-            Err(refused) => effect.absorb(self.restore_object(&object, &refused.to_string(), at)),
+        if let Some(summary) = self.record_staged(vec![object], plan, at) {
+            effect.summary = summary;
         }
         effect
+    }
+
+    /// A statement cannot be rejected, and must not skip its stages. The claims of the winning spec
+    /// therefore wait like those over a budget.
+    fn wait_for_room(&mut self, mut record: StatedObject, why: &str, at: ApplyContext) -> Effect {
+        let StatedObject { in_force, restrictions, changed, .. } =
+            self.statements.record(&record.key);
+        for cluster in record.claims.clone().keys() {
+            let Some(claim) = record.claims.get_mut(cluster) else { continue };
+            if claim.spec() != record.in_force.as_ref() {
+                continue;
+            }
+            if claim.error.is_none() {
+                (claim.error, claim.is_over_budget) = (Some(why.to_owned()), true);
+            }
+            claim.was_valid &= in_force.is_some();
+            claim.substitute = in_force.clone().or_else(|| denial_of(&claim.statement));
+            claim.bytes = json_bytes(&claim.statement) + json_bytes(&claim.substitute);
+        }
+        self.put_in_force(StatedObject { in_force, restrictions, changed, ..record }, at)
     }
 
     /// Makes the claims of the spec in force count as claims of the previous one.
@@ -68,15 +92,33 @@ impl State {
     }
 
     /// The claim for a statement whose spec and plan were reverted before, in whichever cluster.
-    pub(super) fn reverted_claim(&self, statement: &Statement, is_granted: bool) -> Option<Claim> {
-        let mut claims = self.statements.objects.get(&statement.key)?.claims.values();
-        let same = claims.find(|claim| {
+    /// The spec in force counts in its place, because another claim's substitute may be outdated.
+    pub(super) fn reverted_claim(
+        &self,
+        cluster: &ClusterName,
+        statement: &Statement,
+        is_granted: bool,
+    ) -> Option<Claim> {
+        let record = self.statements.objects.get(&statement.key)?;
+        let own = record.claims.get(cluster);
+        let granted = record.claims.values().filter(|claim| claim.is_granted);
+        let same = own.into_iter().chain(granted).find(|claim| {
             claim.is_reverted
                 && claim.statement.content == statement.content
                 && claim.statement.staged == statement.staged
         })?;
-        let bytes = json_bytes(statement) + json_bytes(&same.substitute);
-        Some(Claim { statement: statement.clone(), is_granted, bytes, ..same.clone() })
+        let substitute = record.in_force.as_ref().or(own.and_then(Claim::spec)).cloned();
+        let since =
+            substitute.as_ref().and_then(|it| record.first_stated(it)).unwrap_or(same.since);
+        let bytes = json_bytes(statement) + json_bytes(&substitute);
+        Some(Claim {
+            statement: statement.clone(),
+            substitute,
+            is_granted,
+            since,
+            bytes,
+            ..same.clone()
+        })
     }
 
     /// The verdict on a claim of the spec in force. An agent that sends no plan may be too old to

@@ -204,6 +204,15 @@ impl State {
             let reason = "a rollout of it is under way".into();
             return Err(shift_error(parent, reason, "`rialto rollout stop` ends it"));
         }
+        // The first step would write the route, and so put its staged version in force everywhere.
+        for object in self.active_staged_changes().flat_map(|(_, record)| &record.objects) {
+            let mut versions = object.previous.iter().chain(self.objects.get(&object.key));
+            if versions.any(|route| has_parent(route, parent)) {
+                let reason = format!("a staged change of {} is under way", object.key);
+                let hint = "wait for it with `rialto rollout wait`, or stop it";
+                return Err(shift_error(parent, reason, hint));
+            }
+        }
         Ok(())
     }
 

@@ -1,7 +1,7 @@
 //! Staged changes. One command stores the new objects and a record with their previous versions.
 //! The clusters that the change has not reached are compiled from those.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use rialto_types::api::ObjectChange;
@@ -10,6 +10,7 @@ use rialto_types::map::Map;
 use rialto_types::object::{Category, Key, Kind, Resource, Spec};
 use rialto_types::resource::policy::RateLimit;
 use rialto_types::resource::rollout::{Guard, RolloutControl, RolloutPhase};
+use rialto_types::resource::spec::Reference;
 use rialto_types::resource::staged::{Stage, StagedPlan, is_stageable};
 use rialto_types::resource::validate::FieldError;
 use serde::{Deserialize, Serialize};
@@ -31,6 +32,9 @@ pub struct StagedRecord {
     pub objects: Vec<StagedObject>,
     /// The parents and targets of both versions. Never empty.
     pub services: BTreeSet<ServiceName>,
+    /// The subsets through which calls reach a policy's targets, each with its target.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub subsets: BTreeMap<ServiceName, ServiceName>,
     /// With the defaults filled in.
     pub plan: StagedPlan,
     /// Whether the change acts in the cluster of the caller, and in that of the endpoint.
@@ -169,7 +173,10 @@ impl State {
             objects.extend(self.staged_object(&put.resource.key(), &put.resource.spec));
             total.merge(next.put(put, at)?);
         }
-        total.summary = match next.record_staged(objects, plan, at)? {
+        if !objects.is_empty() {
+            self.check_staged_room(&objects.iter().map(|it| &it.key).collect::<Vec<&Key>>())?;
+        }
+        total.summary = match next.record_staged(objects, plan, at) {
             Some(summary) => summary,
             None => "changed routes or policies, without anything to stage".into(),
         };
@@ -260,12 +267,20 @@ impl State {
         objects: Vec<StagedObject>,
         mut plan: StagedPlan,
         at: ApplyContext,
-    ) -> Result<Option<String>, ApplyError> {
+    ) -> Option<String> {
         let new = || objects.iter().filter_map(|it| self.objects.get(&it.key));
         let versions = new().chain(objects.iter().filter_map(|it| it.previous.as_ref()));
         let services: BTreeSet<ServiceName> = versions.flat_map(watched_services).collect();
         if services.is_empty() {
-            return Ok(None);
+            return None;
+        }
+        let mut subsets = BTreeMap::new();
+        // A call to a subset passes the policies of its service, but not the routes.
+        if objects.iter().any(|it| it.key.kind.category() != Category::Route) {
+            for service in &services {
+                let names = self.with_subsets(service).into_iter().filter(|it| it != service);
+                subsets.extend(names.map(|name| (name, service.clone())));
+            }
         }
         let sides: Vec<[bool; 2]> = objects.iter().map(|it| self.sides(it)).collect();
         let halts = !plan.revert_access && new().any(|it| is_restrictive(&it.spec));
@@ -274,6 +289,7 @@ impl State {
         let record = StagedRecord {
             objects,
             services,
+            subsets,
             plan,
             acts_at_source: sides.iter().any(|it| it[0]),
             acts_at_destination: sides.iter().any(|it| it[1]),
@@ -290,9 +306,9 @@ impl State {
         let stages: Vec<String> = record.plan.stages.iter().map(Stage::to_string).collect();
         let summary = record.summary(&format!("begins: {}", stages.join(", ")));
         let id = self.staged.keys().next_back().map_or(1, |last| last + 1);
-        self.make_room_for_staged(&record)?;
+        self.make_room_for_staged(&record);
         self.staged.insert(id, record);
-        Ok(Some(summary))
+        Some(summary)
     }
 
     /// The span of the unfinished changes of these objects that the retained metrics may show.
@@ -318,7 +334,9 @@ impl State {
     fn sides(&self, object: &StagedObject) -> [bool; 2] {
         if object.key.kind != Kind::TrafficPolicy {
             let is_access = object.key.kind == Kind::AccessPolicy;
-            return [!is_access, is_access];
+            // The destination gateway enforces a FailoverPolicy's boundary too.
+            let mut versions = object.previous.iter().chain(self.objects.get(&object.key));
+            return [!is_access, versions.any(|it| is_restrictive(&it.spec))];
         }
         let sections = |resource: Option<&Resource>| {
             let Spec::TrafficPolicy(it) = resource?.spec.clone() else { return None };
@@ -347,20 +365,56 @@ impl State {
     }
 
     /// Forgets the ended changes of the same objects, and at `ROLLOUTS_MAX` the oldest ended one.
-    fn make_room_for_staged(&mut self, new: &StagedRecord) -> Result<(), ApplyError> {
+    fn make_room_for_staged(&mut self, new: &StagedRecord) {
         let is_new = |object: &StagedObject| new.objects.iter().any(|it| it.key == object.key);
         self.staged =
             self.staged.filtered(|_, old| old.phase.is_active() || !old.objects.iter().all(is_new));
-        if self.staged.len() < limits::ROLLOUTS_MAX {
+        let ended = self.staged_changes().find(|(_, it)| !it.phase.is_active()).map(|it| it.0);
+        if let Some(id) = ended.filter(|_| self.staged.len() >= limits::ROLLOUTS_MAX) {
+            self.staged.remove(&id);
+        }
+    }
+
+    /// Whether a change of these objects may begin. The changes that it replaces do not count.
+    pub(in crate::state) fn check_staged_room(&self, keys: &[&Key]) -> Result<(), ApplyError> {
+        let Some(own) = keys.first().and_then(|key| key.namespace.as_ref()) else { return Ok(()) };
+        let workspace = self.workspace_of(own);
+        let (mut all, mut ours) = (0_usize, 0_usize);
+        for (_, record) in self.active_staged_changes() {
+            if record.objects.iter().all(|it| keys.contains(&&it.key)) {
+                continue;
+            }
+            let other = &record.first_service().namespace;
+            let is_ours =
+                other == own || (workspace.is_some() && self.workspace_of(other) == workspace);
+            all += 1;
+            ours += usize::from(is_ours);
+        }
+        let reason = if ours >= limits::STAGED_PER_WORKSPACE_MAX {
+            format!("{ours} staged changes are under way in this workspace or namespace")
+        } else if all >= limits::ROLLOUTS_MAX {
+            format!("{all} staged changes are under way")
+        } else {
+            return Ok(());
+        };
+        Err(ApplyError::Staged { reason, hint: "wait until some end, or stop halted ones".into() })
+    }
+
+    /// A previous version is in force in some clusters, and in all after a revert.
+    pub(in crate::state) fn check_unused_by_staged(
+        &self,
+        key: &Key,
+        reference: &Reference,
+    ) -> Result<(), ApplyError> {
+        let objects = self.active_staged_changes().flat_map(|(_, record)| &record.objects);
+        let previous = objects.filter_map(|object| object.previous.as_ref());
+        let naming = previous.filter(|it| it.referenced().any(|named| named == *reference));
+        let by: Vec<String> = naming.map(|it| it.key().to_string()).collect();
+        if by.is_empty() {
             return Ok(());
         }
-        let ended = self.staged_changes().find(|(_, it)| !it.phase.is_active()).map(|it| it.0);
-        let Some(id) = ended else {
-            let reason = format!("{} staged changes are under way", limits::ROLLOUTS_MAX);
-            return Err(ApplyError::Staged { reason, hint: "wait until some of them end".into() });
-        };
-        self.staged.remove(&id);
-        Ok(())
+        let hint = "their previous versions name it; wait until their staged changes end";
+        Err(ApplyError::InUse { key: key.clone(), by, hint })
     }
 
     pub(in crate::state) fn transition_staged(
@@ -464,7 +518,9 @@ impl State {
         if self.staged.is_empty() {
             return;
         }
-        for ObjectChange { key, before, after } in &effect.changes {
+        let mut has_ended = false;
+        for change in &effect.changes {
+            let ObjectChange { key, before, after } = change;
             let is_same = before.as_ref().zip(after.as_ref()).is_some_and(|(old, new)| {
                 old.spec == new.spec && old.metadata.is_stated() == new.metadata.is_stated()
             });
@@ -482,9 +538,36 @@ impl State {
                 } else {
                     let why = format!("{key} was written again at revision {}", at.revision);
                     record.end(RolloutPhase::GivenUp, "is given up", why, at);
+                    has_ended = true;
                 }
             }
+            if !is_same && let Some(began) = self.unfinished_change_to(change) {
+                effect.warnings.push(format!(
+                    "{key} gets the version of {began} in all clusters, although that version did \
+                     not pass its stages"
+                ));
+            }
         }
+        if has_ended {
+            self.retry_over_budget(effect, at);
+        }
+    }
+
+    /// The revision of an unfinished change whose version a user's write puts in force everywhere.
+    /// The history has such a version from the first stage on, so a revert can restore it.
+    fn unfinished_change_to(&self, change: &ObjectChange) -> Option<Revision> {
+        let key = &change.key;
+        let after = change.after.as_ref().filter(|it| !it.metadata.is_stated())?;
+        if !is_stageable(key.kind) || self.staging(key).is_some() {
+            return None;
+        }
+        let is_same = |old: &ObjectChange| {
+            old.key == *key && old.after.as_ref().is_some_and(|it| it.spec == after.spec)
+        };
+        let unfinished = self.staged.values().filter(|record| {
+            record.phase != RolloutPhase::Done && record.objects.iter().any(|it| it.key == *key)
+        });
+        unfinished.map(|it| it.began).find(|began| self.changes_of(*began).iter().any(is_same))
     }
 }
 

@@ -83,7 +83,8 @@ impl Federation {
     }
 
     /// `calls FROM TO COUNT [errors=N] [denied=N] [limited=N] [as=ACCOUNT]` sets a flow for every
-    /// two seconds, and `pass TIME` lets the leader watch. Unknown commands go to the session.
+    /// two seconds; with `subset=NAME` it calls that subset. `pass TIME` lets the leader watch, and
+    /// `fill COUNT` begins that many staged changes. Unknown commands go to the session.
     fn run(&mut self, line: &str) -> String {
         let words: Vec<&str> = line.split_whitespace().collect();
         match words[..] {
@@ -91,6 +92,13 @@ impl Federation {
             ["pass", time] => return self.pass(duration::parse(time).expect("a time")),
             ["lagging", ..] => self.lagging = words.get(1).and_then(|it| it.parse().ok()),
             ["unreported", ..] => self.unreported = words.get(1).and_then(|it| it.parse().ok()),
+            ["fill", count] => {
+                for at in 0..count.parse::<usize>().expect("a number") {
+                    let spec = r#"{"targetRefs": [@v3], "limits": [{"requests": 5}]}"#;
+                    self.session
+                        .run(&format!("stage TrafficPolicy books/p{at} {spec} stages=east"));
+                }
+            }
             ["new-leader"] => self.monitors.clear(),
             ["in-force"] => return self.in_force(),
             ["explain"] => {
@@ -125,7 +133,8 @@ impl Federation {
         let identity = |account: &str| format!("spiffe://{from}.rialto/ns/books/sa/{account}");
         let caller = field("as=").map(|it| identity(it).parse().expect("an identity"));
         let cluster = Some(to.parse().expect("a cluster"));
-        let key = TrafficKey { service: service(), backend: None, cluster, caller };
+        let service = field("subset=").map_or_else(service, |it| it.parse().expect("a service"));
+        let key = TrafficKey { service, backend: None, cluster, caller };
         self.flows.insert((from.parse().expect("a cluster"), key), counts);
     }
 
