@@ -188,6 +188,25 @@ const checks = [
     },
   ],
   [
+    'stages_a_rate_limit_that_reverts_itself',
+    async () => {
+      await openService('details');
+      await button('Configure…').click();
+      await link('New TrafficPolicy').click();
+      await button('Add rate limit').click();
+      await field('Requests').fill('1');
+      await button('Review…').click();
+      await dialog.getByText('Apply cluster by cluster').click();
+      await field('Minimum requests per stage').fill('10');
+      await dialog.getByText(/--stages 'east,rest' .* --requests 10/).waitFor();
+      await look('staged-dialog');
+      await confirm('Create', 'a limit with a typo');
+      await openService('details');
+      await panel('Staged change').getByText('reverted', { exact: true }).waitFor();
+      await look('staged');
+    },
+  ],
+  [
     'the_only_error_in_the_console_is_the_refused_path',
     async () => {
       const others = errors.filter((error) => !error.includes('status of 422'));

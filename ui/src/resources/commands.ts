@@ -1,6 +1,7 @@
 // The command lines that are equivalent to the changes of the Resources area.
 
 import type { components } from '../api.gen';
+import type { StagedPlan } from '../api/views';
 
 export type RolloutRequest = components['schemas']['RolloutRequest'];
 
@@ -13,9 +14,18 @@ export function reasonFlag(reason: string): string {
   return reason === '' ? '' : ` --reason ${quoted(reason)}`;
 }
 
+function stageFlags({ stages, every, guards = [], requests, revertAccess }: StagedPlan): string {
+  return [
+    ` --stages ${quoted(stages.join(','))} --every ${quoted(every)}`,
+    ...guards.map((guard) => ` --guard ${quoted(guard)}`),
+    ` --requests ${requests}`,
+    revertAccess ? ' --revert-access' : '',
+  ].join('');
+}
+
 /** `yaml` is one mapping, so none of its lines can be the bare delimiter. */
-export function applyCommand(yaml: string, reason: string): string {
-  return `rialto apply -f -${reasonFlag(reason)} <<'EOF'\n${yaml}EOF`;
+export function applyCommand(yaml: string, reason: string, plan?: StagedPlan): string {
+  return `rialto apply -f -${plan ? stageFlags(plan) : ''}${reasonFlag(reason)} <<'EOF'\n${yaml}EOF`;
 }
 
 export function deleteCommand(kind: string, name: string, reason: string): string {

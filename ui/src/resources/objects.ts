@@ -4,7 +4,7 @@ import { useQuery } from '@tanstack/react-query';
 import type { components } from '../api.gen';
 import { PAGE_SIZE } from '../api/access';
 import { call } from '../api/request';
-import type { Written } from '../api/views';
+import type { StagedPlan, Written } from '../api/views';
 import type { Document } from './document';
 import type { ResourceKind } from './kinds';
 import { POLL_MS } from './limits';
@@ -42,11 +42,17 @@ export function getObject(kind: Collection, metadata: Document['metadata']): Pro
 export function writeObject(
   kind: Collection,
   change: ObjectChange,
-  { isPreview, reason = '' }: { isPreview: boolean; reason?: string },
+  { isPreview, reason = '', plan }: { isPreview: boolean; reason?: string; plan?: StagedPlan },
 ): Promise<Written> {
   const query = new URLSearchParams(isPreview ? { dryRun: 'server' } : {});
   if (reason.trim() !== '') query.set('reason', reason.trim());
   const version = change.before?.metadata.resourceVersion;
+  if (plan && change.after) {
+    const metadata = { ...change.after.metadata, resourceVersion: version };
+    const body = { objects: [{ ...change.after, metadata }], plan, ifUnchanged: true };
+    const path = `${collectionPath({ plural: 'staged-changes' }, metadata.namespace)}?${query}`;
+    return call<{ written: [Written] }>('POST', path, body).then(({ written }) => written[0]);
+  }
   const headers = new Headers(version ? { 'If-Match': `"${version}"` } : { 'If-None-Match': '*' });
   const path = `${objectPath(kind, (change.before ?? subjectOf(change)).metadata)}?${query}`;
   return call(change.after ? 'PUT' : 'DELETE', path, change.after, undefined, headers);

@@ -11,6 +11,7 @@ import { MissingReports, Note, Panel } from '../../components/panel';
 import { age } from '../../format';
 import { Faults } from '../traffic/faults';
 import { RolloutSection, useRollout } from '../traffic/rollout';
+import { StagedChanges } from '../traffic/staged';
 import { Backends } from './service-backends';
 import { RequestFlow } from './service-flow';
 import { ServiceStatus } from './service-status';
@@ -76,6 +77,7 @@ export function ServiceOverview({ page, at }: { page: ServicePage; at: number })
             <ChangeList changes={page.changes.slice(0, CHANGES_SHOWN)} at={at} />
           </Panel>
           {rollout && <RolloutSection rollout={rollout} />}
+          <StagedChanges filter={({ services }) => services.includes(service)} />
         </div>
         <div className="column">
           <Backends page={page} at={at} target={rollout?.to} />

@@ -22,7 +22,7 @@ const RolloutDialog = lazy(lazyChunk(() => import('./rollout-end')));
 const POLL_ACTIVE_MS = 2_000;
 const POLL_IDLE_MS = 10_000;
 
-const PHASES: Record<Rollout['phase'], { level: Level; text: string }> = {
+export const PHASES: Record<Rollout['phase'], { level: Level; text: string }> = {
   running: { level: 'healthy', text: 'running' },
   paused: { level: 'idle', text: 'paused' },
   done: { level: 'healthy', text: 'done' },
@@ -31,17 +31,19 @@ const PHASES: Record<Rollout['phase'], { level: Level; text: string }> = {
   givenUp: { level: 'degraded', text: 'abandoned' },
 };
 
-export function isActive({ phase }: Rollout): boolean {
+export function isActive({ phase }: Pick<Rollout, 'phase'>): boolean {
   return phase === 'running' || phase === 'paused';
 }
 
-function useRollouts() {
+export function useRollouts() {
   return useQuery({
     queryKey: ['rollouts'],
     queryFn: rollouts,
     retry: false,
     refetchInterval: ({ state }) =>
-      state.data?.items.some(isActive) ? POLL_ACTIVE_MS : POLL_IDLE_MS,
+      state.data?.items.some(isActive) || state.data?.staged?.some(isActive)
+        ? POLL_ACTIVE_MS
+        : POLL_IDLE_MS,
   });
 }
 
@@ -139,19 +141,26 @@ export function RolloutPanel({
 }
 
 function Steps({ rollout: { plan, step, phase } }: { rollout: Rollout }) {
+  const names = plan.steps.map((percent) => `${percent} %`);
+  return <StepList {...{ names, step }} isDone={phase === 'done'} level={PHASES[phase].level} />;
+}
+
+/** `step` counts from 1, and `level` is that of the current step. */
+export function StepList(props: { names: string[]; step: number; isDone: boolean; level: Level }) {
+  const { names, step, isDone, level } = props;
   return (
     <ol className="rollout-steps" aria-label="Steps">
-      {plan.steps.map((percent, index) => {
-        const isPassed = index + 1 < step || phase === 'done';
+      {names.map((name, index) => {
+        const isPassed = index + 1 < step || isDone;
         const isCurrent = !isPassed && index + 1 === step;
         return (
           <li
-            key={percent}
+            key={name}
             aria-current={isCurrent ? 'step' : undefined}
-            data-level={isPassed ? 'healthy' : isCurrent ? PHASES[phase].level : undefined}
+            data-level={isPassed ? 'healthy' : isCurrent ? level : undefined}
           >
             {isPassed && '✓ '}
-            {percent} %
+            {name}
           </li>
         );
       })}

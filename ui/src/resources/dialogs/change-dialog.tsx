@@ -9,6 +9,7 @@ import { Diff } from '../../components/changes';
 import { applyCommand, deleteCommand } from '../commands';
 import { desiredState, fullName } from '../document';
 import { PredictedImpact } from './impact';
+import { useStaging } from './staging';
 import type { ResourceKind } from '../kinds';
 import { type ObjectChange, subjectOf, writeObject } from '../objects';
 import { type Prediction, usePredict } from '../plan';
@@ -57,12 +58,13 @@ export function ChangeDialog({
   const predict = usePredict();
   const isWritten = useRef(false);
   const isWriting = useRef(false);
+  const { plan, isTyping, fields } = useStaging(change.after);
   const command = (reason: string) =>
     change.after === undefined
       ? deleteCommand(kind.name, fullName(change.before), reason)
-      : applyCommand(toYaml(desiredState(change.after)), reason);
+      : applyCommand(toYaml(desiredState(change.after)), reason, plan);
   const write = (isPreview: boolean, reason: string) =>
-    writeObject(kind, change, { isPreview, reason }).catch((error: unknown) => {
+    writeObject(kind, change, { isPreview, reason, plan }).catch((error: unknown) => {
       // A dry run that the write has overtaken conflicts only with that write.
       const isOvertaken = isPreview && (isWriting.current || isWritten.current);
       if (!isOvertaken && isConflict(problemFromError(error))) onConflict?.();
@@ -72,7 +74,7 @@ export function ChangeDialog({
     <ActionDialog<Reviewed>
       title={title}
       verb={verb}
-      inputs={[change]}
+      inputs={[change, plan]}
       preview={async (reason) => {
         const written = await write(true, reason);
         const prediction = await predict(change, written.revision);
@@ -85,12 +87,18 @@ export function ChangeDialog({
         onWritten?.();
         return written;
       }}
-      isNoOp={({ outcome }) => outcome === 'unchanged'}
-      describe={(preview) => <ChangePreview preview={preview} />}
+      isNoOp={({ outcome }) => outcome === 'unchanged' || isTyping}
+      describe={(preview) => (
+        <>
+          <ChangePreview preview={preview} />
+          {fields}
+        </>
+      )}
       onClose={() => {
         if (isWritten.current) {
           client.removeQueries({ queryKey: ['object'] });
           void client.invalidateQueries({ queryKey: ['objects'] });
+          void client.invalidateQueries({ queryKey: ['rollouts'] });
         }
         onClose(isWritten.current);
       }}

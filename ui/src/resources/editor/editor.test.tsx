@@ -44,6 +44,11 @@ function edit(initial: Document, stored?: Document, refusal?: object, restored?:
     if (pathname.endsWith('/convergence')) return Response.json({ acked: 1, total: 1 });
     if (request.method === 'GET')
       return Response.json(pathname.endsWith('/reviews') ? stored : { items: [] });
+    if (pathname.endsWith('/namespaces/books/staged-changes')) {
+      const body: unknown = await request.json();
+      if (!search.includes('dryRun')) writes.push({ query: search, condition: null, body });
+      return Response.json({ written: [{ outcome: 'changed', revision: '1.9' }] });
+    }
     const condition = request.headers.get('If-Match') ?? request.headers.get('If-None-Match');
     if (condition !== (stored ? `"${stored.metadata.resourceVersion}"` : '*')) return refuse(412);
     if (refusal) return refuse(422, refusal);
@@ -102,6 +107,20 @@ test('an edit shows its plan, diff and command, keeps other fields, and writes w
   await press('Save');
   await dialog.findByText(/Done, as revision/);
   expect(writes).toEqual([{ query: '?reason=more', condition: '"1.4"', body: route(70) }]);
+});
+
+test('a route can be saved as a staged change, if nobody has changed it meanwhile', async () => {
+  const writes = edit(route(1, '1.4'), route(1, '1.4'));
+  await press('Review…');
+  await userEvent.click(await screen.findByLabelText('Apply cluster by cluster'));
+  await fill('Clusters, in order', 'a, b');
+  await screen.findByText(/--stages 'a,b' --every '5m' --guard 'errors<1%'/);
+  await press('Save');
+  await screen.findByText(/Done, as revision/);
+  const guards = ['errors<1%', 'denied<1%'];
+  const plan = { stages: ['a', 'b'], every: '5m', guards, requests: 100 };
+  const body = { objects: [route(1, '1.4')], plan, ifUnchanged: true };
+  expect(writes.map((write) => write.body)).toEqual([body]);
 });
 
 test('a refusal of the control plane is shown at its field, until the field changes', async () => {

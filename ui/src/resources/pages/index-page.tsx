@@ -5,7 +5,8 @@ import { usePermissions } from '../../api/permissions';
 import { Loading, Panel, ProblemNote } from '../../components/panel';
 import { PageHeader } from '../../components/shell/shell';
 import { count } from '../../format';
-import { RolloutList } from '../../pages/traffic/rollout';
+import { RolloutList, isActive } from '../../pages/traffic/rollout';
+import { StagedChanges } from '../../pages/traffic/staged';
 import { GROUPS, type ResourceKind, groupOf, useKinds } from '../kinds';
 import { useCount } from '../objects';
 import { TASKS } from '../tasks';
@@ -46,6 +47,7 @@ export function ResourcesPage() {
         ))}
       </div>
       {kinds && <RolloutList />}
+      {kinds && <StagedChanges filter={isActive} />}
     </>
   );
 }

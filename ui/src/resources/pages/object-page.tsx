@@ -12,6 +12,7 @@ import { Loading, Note, Panel, ProblemNote } from '../../components/panel';
 import { Prose } from '../../components/prose';
 import { PageHeader } from '../../components/shell/shell';
 import { clock } from '../../format';
+import { StagedChanges } from '../../pages/traffic/staged';
 import { ChangeDialog } from '../dialogs/change-dialog';
 import { RevokeDialog } from '../dialogs/revoke-dialog';
 import { type Document, definingCluster, desiredState, locationOf } from '../document';
@@ -88,6 +89,15 @@ function ObjectView(props: { kind: ResourceKind; namespace?: string; name: strin
       </PageHeader>
       {error && <ProblemNote problem={problemFromError(error)} />}
       {!data && !error && <Loading label={title} rows={10} />}
+      {!isEditing && (
+        <StagedChanges
+          filter={({ objects }) =>
+            objects.some(
+              (it) => it.kind === kind.name && it.namespace === namespace && it.name === name,
+            )
+          }
+        />
+      )}
       {data && !isEditing && <Details document={data} />}
       {isEditing && (
         <Allowed verb="write" kind={kind.name} location={locationOf(data)} action="edit it">
