@@ -159,7 +159,6 @@ impl RunningAgent {
         let Joined { identity, cluster, bridges, epoch, in_cluster, .. } = &joined;
         let metrics = Arc::new(Metrics::default());
         let outputs = Outputs::default();
-        let (check_sender, check_results) = mpsc::channel(limits::AGENT_EVENTS_MAX);
         let (gateway_sender, gateway_events) = mpsc::channel(limits::AGENT_EVENTS_MAX);
         let (measured, usage) = watch::channel(BTreeMap::new());
         let control = Arc::new(AgentAdmin::new(identity.clone(), metrics.clone(), &outputs));
@@ -186,8 +185,7 @@ impl RunningAgent {
             let senders = (cluster_findings, measured);
             start_controllers(&mut tasks, (kube, bridges), config, (&outputs, &control), senders);
         }
-        let checks = check::run(outputs.check_targets.subscribe(), check_sender);
-        spawn(&mut tasks, "the health checks", checks);
+        let check_results = start_checks(&mut tasks, &outputs);
 
         let control_plane = control_plane_contacts(bridges.clone(), control.link.subscribe());
         let bridges = bridges.clone();
@@ -321,6 +319,15 @@ fn start_edges(
     let summarizing = edge::summarize(tables.clone(), outputs.table.subscribe(), summaries);
     spawn(tasks, "the summary of local rules", summarizing);
     EdgeChannels { inventory, local_rules, direct_access, tls, tables, connected, findings }
+}
+
+fn start_checks(
+    tasks: &mut JoinSet<&'static str>,
+    outputs: &Outputs,
+) -> mpsc::Receiver<check::CheckResult> {
+    let (sender, results) = mpsc::channel(limits::AGENT_EVENTS_MAX);
+    spawn(tasks, "the health checks", check::run(outputs.check_targets.subscribe(), sender));
+    results
 }
 
 fn start_external(

@@ -22,8 +22,7 @@ pub(crate) fn what_to_try(
     let policy = policy.display();
     let limits = limits.display();
     let token = federation.files.admin_token_path();
-    let dir = dir.display();
-    let token = token.display();
+    let (dir, token) = (dir.display(), token.display());
     let file = federation.cli.exe.display();
     let calls = calls_to_try(plan, &federation.cli.exe);
     let link = if plan.network == Network::Namespaces { LINKS_TO_TRY } else { NO_LINKS };

@@ -6,8 +6,8 @@
 //! ```
 //!
 //! A rollout never advances on missing, stale or insufficient metrics. It rolls back as soon as the
-//! available metrics violate a guard, or when a step reaches its deadline. The steps of a [`staged`]
-//! change are clusters in place of weights.
+//! available metrics violate a guard, or when a step reaches its deadline. The steps of a
+//! [`staged`] change are clusters in place of weights.
 
 mod guard;
 mod monitor;

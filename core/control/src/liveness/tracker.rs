@@ -229,7 +229,7 @@ impl LivenessTracker {
     ) {
         let agents = self.agents.len();
         let Some(agent) = self.agent(cluster, stream) else { return };
-        let DiagnosticsReport { version, at, pod, findings, direct_access, local_rules, inventory } =
+        let DiagnosticsReport { version, at, pod, findings, direct_access, local_rules, .. } =
             diagnostics;
         let direct_access = direct_access::recent(direct_access, at);
         let local_rules = local_rules.truncated(agents);
@@ -247,7 +247,7 @@ impl LivenessTracker {
                 findings,
                 direct_access,
                 local_rules,
-                inventory: inventory.map(|it| it.truncated(agents).into()),
+                inventory: diagnostics.inventory.map(|it| it.truncated(agents).into()),
             },
         ));
     }
