@@ -7,6 +7,8 @@ import { type Column, DataTable } from '../../../components/tables/data-table';
 import { callerName, milliseconds, timeOfDay } from '../../../format';
 import type { TapState, TappedCall } from './use-tap';
 
+const ONE_LINE = { whiteSpace: 'nowrap' } as const;
+
 function levelOf({ outcome, cause }: TappedCall): Level {
   if (outcome === 'failed') return 'failing';
   return cause == null ? 'healthy' : 'degraded';
@@ -65,7 +67,12 @@ const COLUMNS: Column<TapState['calls'][number]>[] = [
       </time>
     ),
   },
-  { name: 'Status', cell: (call) => <HealthBadge level={levelOf(call)} text={statusOf(call)} /> },
+  {
+    name: 'Status',
+    cell: (call) => (
+      <HealthBadge level={levelOf(call)} text={<span style={ONE_LINE}>{statusOf(call)}</span>} />
+    ),
+  },
   {
     name: 'From',
     cell: ({ caller, callerCluster, callerAddress }) => (
@@ -79,7 +86,9 @@ const COLUMNS: Column<TapState['calls'][number]>[] = [
     name: 'To',
     cell: ({ cluster, endpoint, gateway }) =>
       cluster == null ? (
-        <span className="dim">not sent</span>
+        <span className="dim" style={ONE_LINE}>
+          not sent
+        </span>
       ) : (
         <Place cluster={cluster} target={endpoint ?? gateway} />
       ),
