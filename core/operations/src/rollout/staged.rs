@@ -304,3 +304,6 @@ fn lagging_gateway(record: &StagedRecord, subscribers: &[SubscriberStatus]) -> O
     let SubscriberStatus { id, cluster, .. } = missing.first()?;
     Some(format!("gateway {id} of {cluster} has not acknowledged the change"))
 }
+
+#[cfg(test)]
+mod tests;
