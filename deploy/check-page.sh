@@ -11,7 +11,7 @@ if ! [ -f "$dist/index.html" ]; then
   exit 1
 fi
 folder=$(mktemp -d)
-trap 'kill "$bridge" 2>/dev/null || true; rm -rf "$folder"' EXIT
+trap 'kill "$bridge" 2>/dev/null || true; wait; rm -rf "$folder"' EXIT
 cat >"$folder/bridge.yaml" <<SETTINGS
 listen: 127.0.0.1:0
 rest: 127.0.0.1:0

@@ -17,7 +17,7 @@ printf '%s: 127.0.0.1:0\n' listen rest admin >bridge.yaml
 printf 'data: data\nadminTokenFile: token\n' >>bridge.yaml
 exec {output}< <(exec "$rialto" bridge --config bridge.yaml --log error)
 bridge=$!
-trap 'kill "$bridge"; rm -rf "$work"' EXIT
+trap 'kill "$bridge"; wait "$bridge" || true; rm -rf "$work"' EXIT
 while read -r -u "$output" name value && [ "$name" != ready ]; do
   [ "$name" != rest ] || rest=$value
 done

@@ -31,7 +31,7 @@ deleteServiceExport                        -  -  -  x  -   x       -        -  x
 listService listRollouts                   -  x  x  x  x   x       x        x  x  x  x
 getTraffic getPastTraffic                  -  x  x  x  x   x       x        x  x  x  x
 viewOverview viewServices viewTopology     -  x  x  x  x   x       x        x  x  x  x
-viewMap                                    -  x  x  x  x   x       x        x  x  x  x
+viewMap listEndpoints listGateways         -  x  x  x  x   x       x        x  x  x  x
 listNamespacedService getService           -  x  x  x  x   x       -        x  x  x  x
 viewService explainRequest                 -  x  x  x  x   x       -        x  x  x  x
 explainEdgeRequest                         -  .  .  .  .   .       -        .  .  .  .
@@ -42,7 +42,7 @@ suggestPolicy getServiceApi                -  x  x  x  x   x       -        x  x
 whoCanCall                                 -  -  x  x  x   x       -        x  x  x  x
 rehearseOutage                             -  x  x  x  x   x       x        x  x  x  x
 getAccessMatrix                            -  -  x  x  x   x       x        x  x  x  x
-planChange                                 -  -  -  x  -   x       -        -  x  -  x
+planChange beginStagedChange               -  -  -  x  -   x       -        -  x  -  x
 
 listCluster getCluster                     -  -  x  x  x   x       x        x  x  x  x
 viewClusters viewCluster                   -  -  x  x  x   x       x        x  x  x  x
@@ -72,7 +72,7 @@ whoAmI canI listGrantableRoles             x  x  x  x  x   x       x        x  x
 getHistory exportHistory viewChanges       x  x  x  x  x   x       x        x  x  x  x
 getConvergence followViews                 x  x  x  x  x   x       x        x  x  x  x
 revertRevision                             x  -  -  x  -   x       x        -  x  -  x
-getStatus check                            -  -  x  x  x   x       x        x  x  x  x
+getStatus check listCertificates           -  -  x  x  x   x       x        x  x  x  x
 getUpgrade                                 -  -  -  -  -   -       -        x  x  x  x
 finishUpgrade takeBackup replaceToken      -  -  -  -  -   -       -        -  -  -  x
 rotateCa replaceSealingKey                 -  -  -  -  -   -       -        -  -  -  x

@@ -258,7 +258,9 @@ pub(super) fn rollout(team: &str) -> Value {
 
 /// Removes the one name of `zebra` that `apple` may see: a caller of its service.
 pub(super) fn without_caller(text: &str) -> String {
-    text.replace("zebra-ns/sa/zebra-caller", "").replace("zebra-ns/zebra-caller", "")
+    let on_the_map = r#""namespace":"zebra-ns","name":"zebra-caller""#;
+    let names = ["zebra-ns/sa/zebra-caller", "zebra-ns/zebra-caller", on_the_map];
+    names.iter().fold(text.to_owned(), |text, name| text.replace(name, ""))
 }
 
 fn report() -> ReportChange {

@@ -64,8 +64,7 @@ fn an_alias_bomb_is_refused() {
     }
     assert!(parse("fleet.yaml", &yaml).is_err());
     let anchored = "namespaces: &a [books]\nservices: []\n";
-    let faults = parse("fleet.yaml", anchored).expect_err("anchors have no use here");
-    assert_eq!(faults.len(), 1);
+    parse("fleet.yaml", anchored).expect("a harmless anchor is read as in other files");
 }
 
 #[test]
