@@ -83,8 +83,8 @@ async function open(width = 1440, height = 900) {
  * browser.
  */
 function unexplained() {
-  /** Identifiers that happen to be numbers, and form controls. */
-  const names = 'code, kbd, .mono, option, select, input, [aria-hidden="true"]';
+  /** Identifiers that happen to be numbers, such as statuses in a legend, and form controls. */
+  const names = 'code, kbd, .mono, .chart-legend, option, select, input, [aria-hidden="true"]';
   const isShown = (/** @type {Element} */ element) => element.getClientRects().length > 0;
   const bare = [...document.querySelectorAll('main *, [role=dialog] *')].filter((element) => {
     const text = [...element.childNodes]

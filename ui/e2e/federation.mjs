@@ -220,7 +220,7 @@ const checks = [
         .getByRole('row', { name: /reviews-v3/ })
         .waitFor();
       await panel('Traffic')
-        .getByRole('img', { name: /Changed at [\d:]+: shift / })
+        .getByRole('img', { name: /Changed at [\d:]+: shifted / })
         .first()
         .waitFor();
       await openTab('Routing');
