@@ -196,7 +196,7 @@ const checks = [
       await button('Add rate limit').click();
       await field('Requests').fill('1');
       await button('Review…').click();
-      await dialog.getByText('Apply cluster by cluster').click();
+      await dialog.getByRole('switch', { name: /Apply cluster by cluster/ }).check();
       await field('Minimum requests per stage').fill('10');
       await dialog.getByText(/--stages 'east,rest' .* --requests 10/).waitFor();
       await look('staged-dialog');
