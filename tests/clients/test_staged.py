@@ -18,6 +18,8 @@ import pytest
 from harness.federation import NAMESPACE, Federation, Json, reference, resource
 from harness.processes import PATIENCE_SECONDS, Address, wait_for
 
+pytestmark = pytest.mark.slow
+
 PORT = 8080
 CLUSTERS = ("east", "west")
 PLAN = ("--stages", "east,west,rest", "--every", "10s", "--requests", "20")

@@ -13,6 +13,8 @@ from clients.secured import curl, expect, route, secured
 from harness.federation import reference, resource, write
 from harness.processes import PATIENCE_SECONDS, output_of, running, wait_for
 
+pytestmark = pytest.mark.slow
+
 SERVICE = "tests/web"
 PORT = 8080
 
