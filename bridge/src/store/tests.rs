@@ -145,6 +145,7 @@ fn kept(format: &str) -> PathBuf {
 /// authorizer, tokens from a cookie, and denied direct calls. Format 9, fleets: a standby, hosts
 /// that join, are revoked or forgotten, zones, prices, boundaries and balancing by load.
 /// Format 9, ecosystem: subsets, a fault by header, Dubbo and Thrift ports, a filter and APIs.
+/// Format 9, staged: staged changes that pass, halt, revert or are stopped, and an exact undo.
 /// `history.json` is the history that the release reported.
 #[tokio::test]
 async fn data_from_earlier_releases_is_read_and_reencoded_identically() {
@@ -168,6 +169,7 @@ async fn data_from_earlier_releases_is_read_and_reencoded_identically() {
         ("format-9-identity", 1, 7),
         ("format-9-fleets", 1, 28),
         ("format-9-ecosystem", 1, 19),
+        ("format-9-staged", 1, 39),
     ];
     for (format, member, applied) in dirs {
         let dir = stored(format);
@@ -184,4 +186,13 @@ async fn data_from_earlier_releases_is_read_and_reencoded_identically() {
         let history = serde_json::to_value(store.read().history(100)).expect("JSON");
         assert_eq!(history, reported, "{format}");
     }
+}
+
+#[test]
+fn stored_callers_are_read_and_reencoded_identically() {
+    let stored = std::fs::read(kept("format-9-staged").join("callers.json")).expect("a file");
+    let mut history = rialto_insight::view::CallerHistory::default();
+    history.remember(serde_json::from_slice(&stored).expect("callers"));
+    assert_eq!(history.caller_count(), 6);
+    assert_eq!(serde_json::to_vec(&history.past_callers(None, usize::MAX)).expect("JSON"), stored);
 }
