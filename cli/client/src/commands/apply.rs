@@ -1,7 +1,5 @@
 //! `apply`: creates or updates resources from files.
 
-use std::path::PathBuf;
-
 use rialto_rest::client::{Error, RestClient, WriteOptions};
 use rialto_types::api::access_review::AccessGain;
 use rialto_types::api::{Precondition, WriteOutcome, WriteResponse};
@@ -12,7 +10,7 @@ use rialto_types::resource::statement::{Handover, STATED_KINDS};
 
 use super::ApiOptions;
 use super::converge::WaitOptions;
-use super::documents::{self, DirectoryOptions, InputFiles, LoadedResource};
+use super::documents::{self, FileArguments, LoadedResource};
 use crate::commands::diff;
 use crate::failure::{CliError, Exit};
 use crate::limits;
@@ -32,14 +30,8 @@ Examples:
   rialto apply -f policies/ -f routes/
   rialto apply -R -f books/ --prune -l team=books --diff")]
 pub struct Arguments {
-    /// The same as `--file`
-    #[arg(value_name = "FILE|DIR|-", required_unless_present = "files")]
-    named: Vec<PathBuf>,
-    /// A YAML or JSON file, a directory of them, or `-` for stdin; may be repeated
-    #[arg(short, long = "file", value_name = "FILE|DIR|-")]
-    files: Vec<PathBuf>,
     #[command(flatten)]
-    directories: DirectoryOptions,
+    input: FileArguments,
     /// The namespace of resources that do not set one; also limits `--prune` to it
     #[arg(short, long)]
     namespace: Option<Namespace>,
@@ -85,8 +77,7 @@ impl ChangeOptions {
 
 pub(super) async fn run(mut arguments: Arguments) -> Result<Exit, CliError> {
     arguments.options.dry_run |= arguments.diff;
-    let paths = [&arguments.files[..], &arguments.named[..]].concat();
-    let files = InputFiles::find(&paths, arguments.directories)?;
+    let files = arguments.input.find()?;
     let (found, scope) = arguments.pruning.read(&files, arguments.namespace.as_ref())?;
     let (client, printer) = arguments.api.client_and_printer()?;
     if arguments.staged.is_requested() {

@@ -15,7 +15,7 @@ use crate::failure::{CliError, Exit};
 
 mod files;
 
-pub(crate) use files::{DirectoryOptions, InputFiles, read_text};
+pub(crate) use files::{DirectoryOptions, FileArguments, InputFiles, read_text};
 
 const EDGE_PLACE: &str = "stays in its cluster: apply it with kubectl, or in a fleet put it into \
                           the directory that `edge.objects` of the agent's configuration names";

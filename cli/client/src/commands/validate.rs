@@ -12,7 +12,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::OutputOptions;
-use super::documents::{self, DirectoryOptions, InputFiles, SourceLocation};
+use super::documents::{self, FileArguments, SourceLocation};
 use crate::failure::{CliError, Exit};
 use crate::{limits, print};
 
@@ -27,14 +27,8 @@ Examples:
   rialto validate -R -f federation/
   rialto validate -f /etc/rialto/edge --for edge --fail-on warning")]
 pub struct Arguments {
-    /// The same as `--file`
-    #[arg(value_name = "FILE|DIR|-", required_unless_present = "files")]
-    named: Vec<PathBuf>,
-    /// A YAML or JSON file, a directory of them, or `-` for stdin; may be repeated
-    #[arg(short, long = "file", value_name = "FILE|DIR|-")]
-    files: Vec<PathBuf>,
     #[command(flatten)]
-    directories: DirectoryOptions,
+    input: FileArguments,
     /// The namespace of resources that do not set one, as for `apply`
     #[arg(short, long)]
     namespace: Option<Namespace>,
@@ -88,8 +82,7 @@ impl Remark {
 }
 
 pub(super) fn run(arguments: Arguments) -> Result<Exit, CliError> {
-    let files =
-        InputFiles::find(&[arguments.files, arguments.named].concat(), arguments.directories)?;
+    let files = arguments.input.find()?;
     let mut validator = Validator {
         reader: arguments.reader,
         namespace: arguments.namespace,

@@ -17,6 +17,25 @@ pub(crate) struct DirectoryOptions {
     pub(crate) recursive: bool,
 }
 
+/// The files of a command that needs some.
+#[derive(Debug, clap::Args)]
+pub(crate) struct FileArguments {
+    /// The same as `--file`
+    #[arg(value_name = "FILE|DIR|-", required_unless_present = "files")]
+    named: Vec<PathBuf>,
+    /// A YAML or JSON file, a directory of them, or `-` for stdin; may be repeated
+    #[arg(short, long = "file", value_name = "FILE|DIR|-")]
+    files: Vec<PathBuf>,
+    #[command(flatten)]
+    directories: DirectoryOptions,
+}
+
+impl FileArguments {
+    pub(crate) fn find(&self) -> Result<InputFiles, CliError> {
+        InputFiles::find(&[&self.files[..], &self.named[..]].concat(), self.directories)
+    }
+}
+
 /// The files behind some paths, in the order of the paths and then of their names.
 #[derive(Debug, Default)]
 pub(crate) struct InputFiles {
