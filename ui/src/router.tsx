@@ -17,6 +17,7 @@ import { NotFound } from './pages/not-found';
 import { OverviewPage } from './pages/overview/overview';
 import { Root } from './pages/root';
 import { SERVICE_TAB_IDS, type ServiceTab } from './pages/services/service-tabs';
+import { DETAILS, type TopologySearch } from './pages/topology/search';
 import { lazyChunk } from './components/lazy-chunk';
 
 type Search = Record<string, unknown>;
@@ -39,17 +40,6 @@ export interface ServicesSearch extends RangeSearch {
   sort?: (typeof SORTS)[number];
   from?: string;
 }
-export interface TopologySearch extends RangeSearch {
-  search?: string;
-  cluster?: string;
-  workspace?: string;
-  level?: Level;
-  namespace?: string;
-  /** `NAMESPACE/NAME` */
-  service?: string;
-  detail?: (typeof DETAILS)[number];
-  show?: 'table';
-}
 export interface AccessSearch {
   search?: string;
   by?: 'namespace';
@@ -67,7 +57,6 @@ function oneOf<T extends string>(value: unknown, options: readonly T[]): T | und
 
 const LEVELS = ['healthy', 'degraded', 'failing', 'idle', 'unknown', 'draining'] as const;
 const SERVICE_ACTS = ['shift', 'start-fault', 'stop-faults'] as const;
-const DETAILS = ['clusters', 'namespaces', 'services'] as const;
 export const SORTS = ['health', 'name', 'requests', 'errors'] as const;
 
 const root = createRootRoute({ component: Root, notFoundComponent: NotFound });

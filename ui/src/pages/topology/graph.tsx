@@ -15,7 +15,7 @@ import type { MapEdge, MapView } from '../../api/views';
 import { HealthBadge } from '../../components/health-indicators';
 import { failures, perSecond } from '../../format';
 import { PROBLEM_LEVELS } from '../../health';
-import type { TopologySearch } from '../../router';
+import type { TopologySearch } from './search';
 import { route, withoutOverlaps } from './edges';
 import { type Lane, type Layout, layout } from './layout';
 import { nearest } from './navigation';

@@ -6,7 +6,7 @@ import type { MapNode } from '../../api/views';
 import { HealthBar, HealthIcon } from '../../components/health-indicators';
 import { count, failures, milliseconds, perSecond } from '../../format';
 import { LEVEL_LABELS, total } from '../../health';
-import type { TopologySearch } from '../../router';
+import type { TopologySearch } from './search';
 import { fullName, nodeLink, nodeName } from './places';
 
 export const KIND_NAMES: Record<MapNode['kind'], string> = {

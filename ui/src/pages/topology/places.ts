@@ -2,7 +2,7 @@
 
 import { linkOptions } from '@tanstack/react-router';
 import type { MapNode } from '../../api/views';
-import type { TopologySearch } from '../../router';
+import type { TopologySearch } from './search';
 
 export function mapLink(search: TopologySearch) {
   return linkOptions({ to: '/topology', search, activeOptions: { exact: true } });

@@ -6,7 +6,7 @@ import { HealthIcon } from '../../components/health-indicators';
 import { Prose } from '../../components/prose';
 import { age, count } from '../../format';
 import { LEVEL_LABELS } from '../../health';
-import type { TopologySearch } from '../../router';
+import type { TopologySearch } from './search';
 import { serviceMap, servicePage } from './places';
 
 const LINKS_SHOWN = 6;

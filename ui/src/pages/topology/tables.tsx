@@ -8,7 +8,7 @@ import { HealthBadge, HealthBar } from '../../components/health-indicators';
 import { LinkTable } from '../../components/tables/link-table';
 import { Panel } from '../../components/panel';
 import { total } from '../../health';
-import type { TopologySearch } from '../../router';
+import type { TopologySearch } from './search';
 import { KIND_NAMES } from './nodes';
 import { fullName, nodeLink } from './places';
 

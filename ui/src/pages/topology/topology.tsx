@@ -11,7 +11,7 @@ import { Filters } from '../../components/tables/filters';
 import { Empty, MissingReports, Loading, ProblemNote } from '../../components/panel';
 import { RangePicker } from '../../components/metrics/time-range';
 import { PageHeader } from '../../components/shell/shell';
-import type { TopologySearch } from '../../router';
+import type { TopologySearch } from './search';
 import { Graph } from './graph';
 import { mapLink, servicePage, trail } from './places';
 import { SidePanel } from './side-panel';
