@@ -528,7 +528,8 @@ impl State {
             let holders = self.active_staged_changes().filter(|(_, it)| !is_same && has_key(it));
             let mut holders: Vec<(u64, Revision)> = holders.map(|it| (it.0, it.1.began)).collect();
             let is_staged_again = holders.pop_if(|it| it.1 == at.revision).is_some();
-            if !holders.is_empty() && !is_staged_again {
+            let has_warned = effect.warnings.iter().any(|it| it == ENDS_STAGED_CHANGE);
+            if !holders.is_empty() && !is_staged_again && !has_warned {
                 effect.warnings.push(ENDS_STAGED_CHANGE.into());
             }
             for (id, _) in holders {
