@@ -239,3 +239,20 @@ def test_accepted_denials_break_no_guard(site: Site) -> None:
     code, printed = site.result("accepted")
     assert code == 0, printed
     site.callers["accepted", "west"].wait_for_status(403)
+
+
+def test_stop_ends_a_rollout_of_weights_before_a_staged_policy(site: Site) -> None:
+    assert site.result("limit")[0] == 1
+    slowly = ("--every", "1h", "--requests", "20")
+    generous = [policy("TrafficPolicy", "limit", limits=[{"requests": 100_000}])]
+    assert site.stage(generous, "--stages", "east,west", *slowly)[0] == 0
+    steps = ("--steps", "10,100", "--guard", "errors<1%")
+    code, printed = site.rialto("shift", "tests/limit", "timeout", *steps, *slowly)
+    assert code == 0, printed
+
+    assert site.rialto("rollout", "stop", "tests/limit")[0] == 0
+    assert site.result("limit", "--within", "1ms")[0] == 6
+    assert site.rialto("get", "trafficpolicy", "tests/limit")[0] == 0
+    assert site.rialto("rollout", "stop", "tests/limit")[0] == 0
+    assert site.result("limit")[0] == 1
+    assert site.rialto("get", "trafficpolicy", "tests/limit")[0] == 3

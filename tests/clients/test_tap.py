@@ -10,28 +10,13 @@ from contextlib import contextmanager
 import pytest
 
 from clients.secured import curl, expect, route, secured
-from harness.federation import reference, resource, write
-from harness.processes import PATIENCE_SECONDS, output_of, running, wait_for
+from harness.federation import reference, resource
+from harness.processes import PATIENCE_SECONDS, output_of, wait_for
 
 pytestmark = pytest.mark.slow
 
 SERVICE = "tests/web"
 PORT = 8080
-
-
-def add_node(federation):
-    """Gateways stay at the first node. Returns this one's address."""
-    host, directory = f"127.{federation.block}.0.2", federation.directory
-    (directory / "member.token").write_text(federation.rialto("join", "token", "--member"))
-    config = {
-        "id": "second",
-        "data": str(directory / "second"),
-        "joinTokenFile": str(directory / "member.token"),
-        **{name: f"{host}:{7600 + at}" for at, name in enumerate(("listen", "rest", "admin"))},
-    }
-    command = [federation.binary, "bridge", "--config", write(directory / "second.yaml", config)]
-    federation.stack.enter_context(running(command, directory / "second.log"))
-    return f"http://{host}:7601"
 
 
 @pytest.fixture(scope="module")
@@ -51,7 +36,7 @@ def site(tmp_path_factory):
         )
         for url in (site.local, site.remote, f"{site.http}/shop"):
             expect(200, url)
-        site.server = add_node(federation)
+        site.server = federation.add_node()
         wait_for("the second node", lambda: output_of(command(site, "admin", "status")))
         yield site
 

@@ -320,6 +320,62 @@ check_rollout() {
   step "its weights outlast a further apply, until \`rialto unshift\`"
 }
 
+# stage_limit REQUESTS: both clusters state a limit for details, which goes to east first.
+stage_limit() {
+  for config in "$EAST" "$WEST"; do
+    in_store "$config" apply -f - >/dev/null <<Y
+apiVersion: rialto.dev/v1alpha1
+kind: TrafficPolicy
+metadata:
+  name: details
+  labels: {team: books}
+  annotations: {rialto.dev/stages: 'east,west', rialto.dev/stage-every: 10s, rialto.dev/stage-requests: '20'}
+spec:
+  targetRefs: [{$import, name: details}]
+  limits: [{requests: $1}]
+Y
+  done
+}
+
+check_staged() {
+  open_store plain
+  caller "$EAST" first productpage details
+  caller "$WEST" second productpage details
+  stage_limit 1000
+  until_has Reconciling conditions "$EAST" trafficpolicy/details
+  expect Progressing argo_health trafficpolicy/details
+  both_settle
+  expect "is done" r rollout wait bookstore/details
+  step "a staged policy is Reconciling until it has passed both clusters"
+
+  stage_limit 1
+  for config in "$EAST" "$WEST"; do until_has " Stalled" conditions "$config" trafficpolicy/details; done
+  expect Degraded argo_health trafficpolicy/details
+  stage_limit 1
+  expect "was reverted at stage 1 of 2 (east)" r rollout wait bookstore/details
+  expect "requests: 1000" r get trafficpolicy bookstore/details --output yaml
+  step "a harmful edit is reverted and Stalled, and a further sync does not start it again"
+
+  stage_limit 2000
+  both_settle
+  expect "requests: 2000" r get trafficpolicy bookstore/details --output yaml
+  stop_caller "$EAST" first
+  stop_caller "$WEST" second
+  counted first 'lost > 0'
+  counted second 'lost == 0 and good > 0'
+  step "the corrected edit passes, and no call in west has failed"
+
+  echo '{apiVersion: rialto.dev/v1alpha1, kind: Tenant, metadata: {name: old, labels: {team: books}}, spec: {}}' \
+    >"$work/pruned.yaml"
+  r apply -f "$work/pruned.yaml" --prune -l team=books >/dev/null
+  r apply -f "$example/grant.yaml" --prune --all >/dev/null
+  if r get tenant old 2>/dev/null; then return 1; fi
+  expect "requests: 2000" r get trafficpolicy bookstore/details --output yaml
+  both_settle
+  for config in "$EAST" "$WEST"; do in_store "$config" delete trafficpolicy/details >/dev/null; done
+  step "\`rialto apply --prune\` keeps the clusters and what they state"
+}
+
 # kube-proxy empties the chain of a deleted Service at once, and removes it much later.
 is_as_before() {
   state "$1" | grep -vE 'kube-proxy . chain (service|endpoint|external|local)-[^ ]+ .$' |

@@ -3,9 +3,9 @@
 #
 #   [EAST=KUBECONFIG WEST=KUBECONFIG BRIDGE=HOST:PORT] tests/gitops/run.sh [CHECK…]
 #
-# The CHECKs are `outside`, `protocols`, `rollout`, `delete` and `change`; all by default. Needs Go,
-# `curl`, `lua`, `openssl` and a binary (RIALTO, default target/release/rialto). With KEEP=1 the
-# clusters stay. Exits with 75 if kubebox cannot make them.
+# The CHECKs are `outside`, `protocols`, `rollout`, `staged`, `delete` and `change`; all by default.
+# Needs Go, `curl`, `lua`, `openssl` and a binary (RIALTO, default target/release/rialto). With
+# KEEP=1 the clusters stay. Exits with 75 if kubebox cannot make them.
 # shellcheck disable=SC2034  # federation.sh reads these variables
 set -euo pipefail
 cd "$(dirname "$0")/../.."
@@ -31,7 +31,7 @@ write_directories
 r apply -f "$example/grant.yaml" >/dev/null
 for config in "$EAST" "$WEST"; do state "$config" >"$(state_file "$config")"; done
 
-for check in outside protocols rollout delete change; do
+for check in outside protocols rollout staged delete change; do
   is_wanted "$check" "$@" || continue
   if [ "$check" = change ] && [ -z "$KUBEBOX" ]; then
     step "SKIPPED: the check \`change\` destroys a cluster, so it needs those of kubebox"

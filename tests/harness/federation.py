@@ -158,6 +158,21 @@ class Federation:
         token = ["--token-file", str(self.directory / "admin.token")]
         return output_of([self.binary, *arguments, *server, *token])
 
+    def add_node(self) -> str:
+        """Starts a second control plane node, and returns its URL. Gateways stay at the first."""
+        host, directory = f"127.{self.block}.0.2", self.directory
+        (directory / "member.token").write_text(self.rialto("join", "token", "--member"))
+        ports = {"listen": 7600, "rest": 7601, "admin": 7602}
+        config = {
+            "id": "second",
+            "data": str(directory / "second"),
+            "joinTokenFile": str(directory / "member.token"),
+            **{name: f"{host}:{port}" for name, port in ports.items()},
+        }
+        command = [self.binary, "bridge", "--config", str(write(directory / "second.yaml", config))]
+        self.stack.enter_context(running(command, directory / "second.log"))
+        return f"http://{host}:7601"
+
     def apply(self, resources: list[Json]) -> None:
         """Returns when every gateway serves the resources."""
         self.rialto("apply", "--wait", "-f", self.file_of(resources))

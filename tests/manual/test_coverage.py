@@ -14,8 +14,6 @@ import pytest
 from manual.pages import DOCS, blocks
 from manual.reader import commands
 
-# The pages that no test runs, each with the reason. Do not add to them.
-UNTESTED = {"tasks/join-from-git.md": "no test joins a cluster with rendered manifests yet"}
 # Parts of the commands that no test runs, each with the reason.
 NOT_RUN = {
     "tasks/contexts.md": {"join kubernetes": "the page's test has no Kubernetes cluster"},
@@ -76,12 +74,10 @@ def test_a_test_runs_every_task_page_and_quick_start() -> None:
         for name, method, parts in reader_calls(file.read_text()):
             calls[name].append((method, parts))
     names = {str(page.relative_to(DOCS)): page for page in PAGES}
-    assert {*calls, *NOT_RUN, *UNTESTED} <= set(names)
-    assert not set(calls) & set(UNTESTED), "a test runs this page: remove it from UNTESTED"
+    assert {*calls, *NOT_RUN} <= set(names)
     found = [
         f"{name}: {problem}"
         for name, page in names.items()
-        if name not in UNTESTED
         for problem in problems(page, calls[name], list(NOT_RUN.get(name, {})))
     ]
     assert not found, "\n".join(found)

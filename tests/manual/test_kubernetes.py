@@ -1,6 +1,6 @@
 """Follows the Kubernetes quick start on two clusters of kubebox, and then the pages that need it.
 
-`make test-manual-kubernetes` runs this file. Its last test removes `east`.
+`make test-manual-kubernetes` runs this file. Its last tests remove `east`, and join it again.
 """
 
 import os
@@ -175,3 +175,18 @@ def test_uninstall(terminal: Terminal) -> None:
     page = Reader("tasks/uninstall.md", terminal)
     page.run("uninstall kubernetes")
     assert "east" not in page.run("get clusters")
+
+
+def test_join_from_git(terminal: Terminal) -> None:
+    # The quick start's image and node port stand in for a registry and a load balancer.
+    options = "--values deploy/examples/kind/values.yaml"
+    options += " --set 'gateway.advertise={east-control-plane:30443}'"
+    values = {"--set image.repository=registry.example.net/rialto": options}
+    page = Reader("tasks/join-from-git.md", terminal, values)
+    terminal.run("kubectl delete namespace rialto --ignore-not-found")
+    page.run("helm template", "create namespace", "--secret", "apply -f rialto.yaml")
+    page.run("install dns", "rollout status")
+    page.wait("rialto check")
+    terminal.wait("rialto explain --from shop/default@east --to shop/hello", "west")
+    page.run("rialto drain", "delete -f rialto.yaml", "uninstall kubernetes")
+    assert "east" not in terminal.run("rialto get clusters")
