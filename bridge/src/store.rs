@@ -29,6 +29,8 @@ pub enum CommandOutcome {
     Reverted {
         revision: Revision,
         changes: Vec<ObjectChange>,
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        warnings: Vec<String>,
     },
     Accepted {
         revision: Revision,
@@ -240,7 +242,11 @@ impl CommandOutcome {
             Err(refused) if refused.needs_full_report() => Self::NeedsFull,
             Err(refused) => Self::Refused(Box::new(Problem::from(refused))),
             Ok(Success::Redeemed(spec)) => Self::Redeemed(spec.clone()),
-            Ok(Success::Reverted(changes)) => Self::Reverted { revision, changes: changes.clone() },
+            Ok(Success::Reverted(changes)) => Self::Reverted {
+                revision,
+                changes: changes.clone(),
+                warnings: applied.warnings.clone(),
+            },
             Ok(Success::Written(_) | Success::Accepted) if is_write => {
                 match applied.into_write_response() {
                     Ok(written) => Self::Written(Box::new(written)),

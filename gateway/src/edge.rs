@@ -33,7 +33,7 @@ use rialto_routing::edge::{
 use rialto_routing::failure::refusal::Rejection;
 use rialto_types::edge::{BackendTarget, EdgeListener, EdgeSettings, EdgeTable, ListenerProtocol};
 use rialto_types::error::Code;
-use rialto_types::finding::{Finding, FindingLevel, FindingOwner};
+use rialto_types::finding::{ABOUT_EDGE_ROUTES, Finding, FindingLevel, FindingOwner};
 use rialto_types::id::{ClusterName, GatewayName, ServiceName, SpiffeId};
 use rialto_types::resource::cluster::trust_domain;
 use rialto_types::resource::service::Transport;
@@ -257,7 +257,7 @@ impl EdgeView {
             );
             let is_vital = is_vital_import(table, service, port);
             let level = if is_vital { FindingLevel::Failed } else { FindingLevel::Warning };
-            Finding::new("edge routes", level, text)
+            Finding::new(ABOUT_EDGE_ROUTES, level, text)
                 .with_fix("export the service with that port, or correct the route's `backendRefs`")
         };
         let missing = missing_imports(snapshot, table).into_iter().take(limits::EDGE_FINDINGS_MAX);

@@ -113,6 +113,8 @@ def test_pruning_stops_at_every_doubt(federation, tmp_path):
     refused("expected KEY=VALUE", "-R", "--prune", "-l", "")
     refused("matches `team=b`", "-R", "--prune", "-l", "team=b")
     refused("add `-R`", *PRUNE)
+    (tmp_path / "generated").mkdir()
+    refused("generated`, which is empty", "-R", "-f", tmp_path / "generated", *PRUNE)
     extra = git / "extra.yaml"
     rejected = global_object("Workspace", "new", {"namespaces": ["old"]}, team="a")
     for text, reason in [
@@ -133,6 +135,21 @@ def test_pruning_stops_at_every_doubt(federation, tmp_path):
     assert before - names(federation) == {"Tenant old", "Workspace old"}
     assert run(federation, "delete", "all", "-l", "team in (a,b)")[0] == 0
     assert names(federation) == {"Cluster east", "Tenant plain"}
+
+
+def test_a_dry_run_judges_its_objects_together(federation):
+    def diff(objects, *options):
+        text = "\n---\n".join(map(json.dumps, objects))
+        return run(federation, "apply", "-f", "-", "--diff", *options, stdin=text)
+
+    tenant = global_object("Tenant", "shop", team="a")
+    workspace = global_object("Workspace", "shop", {"tenant": "shop", "namespaces": ["shop"]})
+    code, _, errors = diff([tenant, workspace])
+    assert (code, errors) == (8, "")
+
+    federation.apply([tenant, workspace])
+    code, _, errors = diff([global_object("Tenant", "new", team="a")], *PRUNE)
+    assert code == 7 and "Tenant shop is needed by Workspace shop" in errors, errors
 
 
 def test_a_second_import_prunes_what_the_first_left(federation):
@@ -220,6 +237,14 @@ def test_gateways_certificates_and_endpoints_are_listed_by_role(tmp_path):
         assert [(it["service"], it["address"]) for it in listed("endpoints")] == [
             ("tests/web", site.home.host)
         ]
+
+        # Only the edge knows that its cluster does not import a backend.
+        assert listed("gateways")[0]["status"] == "Accepted"
+        away = route("away", "missing", 80)
+        away["spec"]["rules"][0]["backendRefs"] = [reference("missing") | {"port": 80}]
+        site.serve([away, foreign])
+        wait_for("the edge's finding", lambda: listed("gateways")[0]["status"] == "Degraded")
+        assert "ServiceImport tests/missing" in listed("gateways")[0]["problem"]
 
         federation.apply([global_object("Workspace", "other", {"namespaces": ["other"]})])
         grant = ("--role", "service-owner", "--scope", "workspace:other")

@@ -3,6 +3,7 @@
 import itertools
 import json
 import os
+import re
 import subprocess
 import threading
 import time
@@ -250,9 +251,38 @@ def test_stop_ends_a_rollout_of_weights_before_a_staged_policy(site: Site) -> No
     code, printed = site.rialto("shift", "tests/limit", "timeout", *steps, *slowly)
     assert code == 0, printed
 
-    assert site.rialto("rollout", "stop", "tests/limit")[0] == 0
+    code, printed = site.rialto("rollout", "stop", "tests/limit")
+    assert code == 0 and "TrafficPolicy tests/limit is not affected" in printed, printed
     assert site.result("limit", "--within", "1ms")[0] == 6
     assert site.rialto("get", "trafficpolicy", "tests/limit")[0] == 0
     assert site.rialto("rollout", "stop", "tests/limit")[0] == 0
     assert site.result("limit")[0] == 1
     assert site.rialto("get", "trafficpolicy", "tests/limit")[0] == 3
+    code, printed = site.rialto("rollout", "resume", "tests/limit")
+    assert code != 0 and "has ended" in printed, printed
+    assert "had ended already" in site.rialto("rollout", "stop", "tests/limit")[1]
+
+
+def test_an_unproven_version_gets_a_warning_only_without_stages(site: Site) -> None:
+    change = [route("dead", "dead", timeouts={"request": "7s"})]
+    for _ in range(2):
+        code, printed = site.stage(change, "--stages", "east,west")
+        assert code == 0 and "did not pass" not in printed, printed
+        assert site.rialto("rollout", "stop", "tests/dead")[0] == 0
+    began = re.findall(r"at revision (\S+)", printed)[0]
+    assert "did not pass its stages" in site.rialto("revert", began, "--dry-run")[1]
+
+
+def test_what_only_the_previous_version_names_is_missed(site: Site) -> None:
+    subset = resource("ServiceSubset", "old", {"service": "dead", "labels": {"version": "1"}})
+    site.federation.apply([subset, route("dead", "old")])
+    assert site.stage([route("dead", "dead")], "--stages", "east,west")[0] == 0
+    _, printed = site.rialto("delete", "servicesubset", "tests/old")
+    assert "the previous version of the staged HTTPRoute tests/dead names tests/old" in printed
+    checked = " ".join(site.rialto("check")[1].split())
+    assert "the previous version of HTTPRoute tests/dead, which later stages still have" in checked
+
+
+def test_a_write_warns_that_it_ends_a_rollout(site: Site) -> None:
+    assert site.rialto("shift", "tests/limit", "timeout", "--steps", "10,100")[0] == 0
+    assert "this ends the rollout of tests/limit" in site.stage([route("limit", "limit")])[1]

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use rialto_files::edge::{FileObject, FileObjects, to_inputs};
 use rialto_routing::edge::{self, CaBundles, EdgeCompilation, EdgeInputs, PortsByService};
 use rialto_types::edge::RouteKey;
-use rialto_types::finding::{Finding, FindingLevel, FindingOwner};
+use rialto_types::finding::{ABOUT_EDGE_OBJECTS, Finding, FindingLevel, FindingOwner};
 use rialto_wire::identity;
 use tokio::sync::watch;
 
@@ -206,7 +206,7 @@ fn list(directory: &Path) -> io::Result<BTreeSet<PathBuf>> {
 }
 
 fn file_finding(error: impl Into<String>) -> Finding {
-    Finding::new("edge objects", FindingLevel::Failed, error)
+    Finding::new(ABOUT_EDGE_OBJECTS, FindingLevel::Failed, error)
         .with_fix("correct the file; edges keep their last valid configuration until then")
 }
 

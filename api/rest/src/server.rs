@@ -50,7 +50,7 @@ use crate::requirement::Requirement;
 
 pub use access::{AccessApi, RefusedWrite};
 pub use admin::AdminApi;
-pub use objects::ResourceApi;
+pub use objects::{ResourceApi, Reverted};
 pub use oidc::OidcApi;
 pub use plan::PlanApi;
 pub use query::{PageRequest, WriteContext};

@@ -426,6 +426,9 @@ pub struct RevertResult {
     /// Callers that the change newly allows.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub gains: Vec<access_review::AccessGain>,
+    /// What is valid but probably unintended.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
     /// What changes, as a unified diff of YAML.
     #[serde(default)]
     pub diff: String,

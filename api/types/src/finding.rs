@@ -78,6 +78,11 @@ impl Finding {
     }
 }
 
+/// What an edge's findings about the backends of its routes are about.
+pub const ABOUT_EDGE_ROUTES: &str = "edge routes";
+/// What an agent's finding is about if it cannot read its Gateway files.
+pub const ABOUT_EDGE_OBJECTS: &str = "edge objects";
+
 /// The diagnostics that an agent sends to the control plane.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]

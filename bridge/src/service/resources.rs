@@ -12,8 +12,10 @@ use rialto_control::state::{ApplyError, Command, State, Success};
 use rialto_control::statement_sync;
 use rialto_insight::view::changes::{check_filter, matches_filter};
 use rialto_insight::visibility::Visibility;
-use rialto_rest::server::{ApiResult, PageRequest, ResourceApi, WatchBatch, WriteContext};
-use rialto_types::api::access_review::{AccessGain, HistoryFilter};
+use rialto_rest::server::{
+    ApiResult, PageRequest, ResourceApi, Reverted, WatchBatch, WriteContext,
+};
+use rialto_types::api::access_review::HistoryFilter;
 use rialto_types::api::{
     DocumentList, History, HistoryEntry, ObjectChange, Precondition, WriteResponse,
 };
@@ -218,11 +220,7 @@ impl ResourceApi for ResourceService {
         Ok(visibility.find_history(count, |entry| matches_filter(&state, entry, &filter)))
     }
 
-    async fn revert(
-        &self,
-        to: Revision,
-        context: WriteContext,
-    ) -> ApiResult<(HistoryEntry, Vec<AccessGain>)> {
+    async fn revert(&self, to: Revision, context: WriteContext) -> ApiResult<Reverted> {
         self.node.read_barrier().await?;
         let (state, user) = (self.node.store.copy(), &context.user);
         let action = Permissions::of(&state, user).plan_revert(&state, to, now());
@@ -231,11 +229,7 @@ impl ResourceApi for ResourceService {
         write_revert(&self.node, &state, (action, summary), context).await
     }
 
-    async fn undo(
-        &self,
-        revision: Revision,
-        context: WriteContext,
-    ) -> ApiResult<(HistoryEntry, Vec<AccessGain>)> {
+    async fn undo(&self, revision: Revision, context: WriteContext) -> ApiResult<Reverted> {
         self.node.read_barrier().await?;
         let state = self.node.store.copy();
         let visibility = Visibility::of(state.clone(), &context.user);
@@ -250,11 +244,11 @@ impl ResourceApi for ResourceService {
         let reason = context.reason.clone();
         let written = write(&self.node, action, context).await?;
         let key = written.before.as_deref().or(written.after.as_deref()).and_then(Document::key);
-        let WriteResponse { revision, before, after, gains, .. } = written;
+        let WriteResponse { revision, before, after, gains, warnings, .. } = written;
         let changes = key.map(|key| ObjectChange { key, before, after }).into_iter().collect();
         let entry =
             HistoryEntry { revision, time: now(), actor, reason, summary, changes, refused: None };
-        Ok((entry, gains))
+        Ok(Reverted { entry, gains, warnings })
     }
 }
 
@@ -264,29 +258,29 @@ async fn write_revert(
     state: &State,
     (action, summary): (Action, String),
     context: WriteContext,
-) -> ApiResult<(HistoryEntry, Vec<AccessGain>)> {
+) -> ApiResult<Reverted> {
     let WriteContext { user, reason, dry_run } = context;
     let redact = |problem| hide_objects(node, &user, problem);
     let actor = user.actor.clone();
     let gains = gains_of(state.clone(), action.clone(), &user).await;
-    let (revision, changes) = if dry_run {
+    let (revision, changes, warnings) = if dry_run {
         let command = Command { now: now(), actor: actor.clone(), reason: reason.clone(), action };
         let (_, applied) = state.dry_run(command);
         let changes = match applied.outcome.map_err(|error| redact(Problem::from(error)))? {
             Success::Reverted(changes) => changes,
             Success::Written(_) | Success::Redeemed(_) | Success::Accepted => Vec::new(),
         };
-        (applied.revision, changes)
+        (applied.revision, changes, applied.warnings)
     } else {
         let outcome = node.commit(actor.clone(), reason.clone(), action).await.map_err(redact)?;
-        let CommandOutcome::Reverted { revision, changes } = outcome else {
+        let CommandOutcome::Reverted { revision, changes, warnings } = outcome else {
             return Err(unexpected_outcome(&outcome));
         };
-        (revision, changes)
+        (revision, changes, warnings)
     };
     let entry =
         HistoryEntry { revision, time: now(), actor, reason, summary, changes, refused: None };
-    Ok((entry, gains))
+    Ok(Reverted { entry, gains, warnings })
 }
 
 /// The precondition of a write. `checked` names the version for which it was authorized, so the

@@ -6,10 +6,12 @@ use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use async_trait::async_trait;
+use rialto_control::rbac::Permissions;
 use rialto_control::state::command::Action;
 use rialto_control::state::traffic::rollout::{ACTOR, RolloutRecord, RolloutTransition};
 use rialto_control::traffic::MetricsWindow;
 use rialto_insight::visibility::Visibility;
+use rialto_operations::rollout::control::{self, ControlPlan};
 use rialto_operations::rollout::{self, CanaryMetrics, NextAction, RolloutMonitor};
 use rialto_rest::server::{ApiResult, RolloutApi, WriteContext};
 use rialto_types::api::WriteResponse;
@@ -21,7 +23,7 @@ use rialto_types::resource::staged::{Rollouts, StagedRequest, StagedWrites};
 use rialto_wire::identity::now;
 use tokio::time::MissedTickBehavior;
 
-use super::staged::{self, StagedChanges};
+use super::staged::StagedChanges;
 use super::write::{write, write_proposal};
 use crate::limits;
 use crate::mutex::lock;
@@ -170,13 +172,17 @@ impl RolloutApi for RolloutService {
         context: WriteContext,
     ) -> ApiResult<WriteResponse> {
         self.node.read_barrier().await?;
-        let mut actions =
-            staged::control_actions(&self.node.store.copy(), &parent, steer, &context.user)?;
+        let state = self.node.store.copy();
+        let permissions = Permissions::of(&state, &context.user);
+        let ControlPlan { mut actions, warnings } =
+            control::plan(&state, &permissions, &parent, steer)?;
         let last = actions.pop().expect("without an action there is an error");
         for action in actions {
             write(&self.node, action, context.clone()).await?;
         }
-        write(&self.node, last, context).await
+        let mut written = write(&self.node, last, context).await?;
+        written.warnings.extend(warnings);
+        Ok(written)
     }
 
     async fn list(&self, user: &UserInfo) -> ApiResult<Rollouts> {

@@ -6,18 +6,18 @@ use std::time::Instant;
 
 use rialto_control::rbac::Permissions;
 use rialto_control::state::command::{Action, Put};
-use rialto_control::state::traffic::rollout::{ACTOR, RolloutTransition};
-use rialto_control::state::traffic::staged::{ENDS_STAGED_CHANGE, StagedRecord};
+use rialto_control::state::traffic::rollout::ACTOR;
+use rialto_control::state::traffic::staged::{ENDS_STAGED_CHANGE, StagedRecord, UNPROVEN_VERSION};
 use rialto_control::state::{Command, State};
 use rialto_control::traffic::MetricsWindow;
+use rialto_operations::rollout::control;
 use rialto_operations::rollout::staged::{self, Assessment, Observation, StagedMonitor};
 use rialto_rest::server::{ApiResult, WriteContext};
 use rialto_types::api::{Precondition, WriteOutcome};
 use rialto_types::error::{Code, Problem};
-use rialto_types::id::{Namespace, Revision, ServiceName};
-use rialto_types::object::{Category, Document};
+use rialto_types::id::{Namespace, Revision};
+use rialto_types::object::Document;
 use rialto_types::rbac::UserInfo;
-use rialto_types::resource::rollout::RolloutControl;
 use rialto_types::resource::staged::{StagedChange, StagedRequest, StagedWrites};
 use rialto_wire::identity::now;
 
@@ -94,7 +94,8 @@ impl StagedChanges {
             (self.node.store.copy(), BTreeMap::new())
         };
         let permissions = Permissions::of(&state, user);
-        let visible = state.staged_changes().filter(|it| may_read(&permissions, &state, it.1));
+        let visible =
+            state.staged_changes().filter(|it| control::may_read(&permissions, &state, it.1));
         visible.map(|(id, record)| staged::status(record, assessments.remove(&id))).collect()
     }
 
@@ -141,7 +142,7 @@ impl StagedChanges {
             {
                 Arc::make_mut(after).metadata.resource_version = Some(revision);
             }
-            one.warnings.retain(|warning| warning != ENDS_STAGED_CHANGE);
+            one.warnings.retain(|it| it != ENDS_STAGED_CHANGE && !it.ends_with(UNPROVEN_VERSION));
             written.push(one);
         }
         let is_new = |record: &&StagedRecord| {
@@ -151,52 +152,6 @@ impl StagedChanges {
         let change = begun.map(|it| StagedChange { began: revision, ..staged::status(it, None) });
         Ok(StagedWrites { written, revision, change })
     }
-}
-
-/// The commands by which a user pauses, resumes or stops what is under way for a service: at least
-/// one. If nothing is, they concern what has ended.
-pub(super) fn control_actions(
-    state: &State,
-    service: &ServiceName,
-    steer: RolloutControl,
-    user: &UserInfo,
-) -> ApiResult<Vec<Action>> {
-    let permissions = Permissions::of(state, user);
-    let is_own = |record: &StagedRecord| {
-        record.services.contains(service) && may_read(&permissions, state, record)
-    };
-    let mut changes: Vec<_> = state.staged_changes().filter(|it| is_own(it.1)).collect();
-    let mut rollout = state.rollout(service).map(|it| it.phase);
-    if changes.iter().map(|it| it.1.phase).chain(rollout).any(|phase| phase.is_active()) {
-        changes.retain(|it| it.1.phase.is_active());
-        rollout = rollout.filter(|phase| phase.is_active());
-    }
-    // Stopping a canary must not also revert a staged policy, nor need the right to.
-    if rollout.is_some_and(|phase| phase.is_active()) {
-        changes.clear();
-    }
-    let mut actions = Vec::new();
-    if rollout.is_some() || changes.is_empty() {
-        actions.push(state.control_action(service, steer)?);
-    }
-    for (id, record) in changes {
-        // Who may shift traffic must not thereby undo a policy.
-        for object in record.objects.iter().filter(|it| it.key.kind.category() != Category::Route) {
-            if let Some(policy) = state.resource(&object.key) {
-                let reverts = steer == RolloutControl::Stop && record.phase.is_active();
-                let after = if reverts { object.previous.as_ref() } else { Some(policy) };
-                permissions.check_change(state, &object.key, after)?;
-            }
-        }
-        let order = RolloutTransition::Steer(steer);
-        actions.push(Action::SteerStaged { id, began: record.began, order });
-    }
-    Ok(actions)
-}
-
-fn may_read(permissions: &Permissions, state: &State, record: &StagedRecord) -> bool {
-    permissions.may_read_services(state, &record.first_service().namespace)
-        && record.objects.iter().all(|object| permissions.may_read(state, &object.key))
 }
 
 /// Gives a document the namespace of the request's path, unless it has another.

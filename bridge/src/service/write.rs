@@ -141,6 +141,7 @@ fn with_problems(mut written: WriteResponse, state: &State) -> WriteResponse {
     written.warnings.extend(written.after.as_deref().and_then(Document::description_warning));
     let key = written.after.as_deref().and_then(Document::key);
     let Some(resource) = key.as_ref().and_then(|key| state.resource(key)) else { return written };
+    written.warnings.extend(state.rollouts_ended_by(resource));
     let warnings = problems::find(state, resource).into_iter().map(|problem| {
         let Problem { detail, field, hint, .. } = problem;
         let field = field.map(|field| format!("`{field}`: ")).unwrap_or_default();

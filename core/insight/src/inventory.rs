@@ -2,6 +2,7 @@
 
 use rialto_control::liveness::LivenessReport;
 use rialto_types::error::Problem;
+use rialto_types::finding::{ABOUT_EDGE_OBJECTS, ABOUT_EDGE_ROUTES, Finding};
 use rialto_types::id::{ClusterName, Timestamp};
 use rialto_types::inventory::{
     CertificateKind, CertificateList, CertificateListItem, CertificateStatus, CertificateSummary,
@@ -26,13 +27,18 @@ pub fn gateways(visibility: &Visibility, liveness: &LivenessReport) -> GatewayLi
             let text = "has not read its Gateways yet; see `rialto check`";
             list.warnings.push(format!("the agent of {cluster} {text}"));
         }
+        let findings = liveness.agent_diagnostics(&cluster).map_or(&[][..], |it| &it.findings);
+        if findings.iter().any(|it| it.about == ABOUT_EDGE_OBJECTS) {
+            let text = "cannot read its Gateway files, so this is their last good version";
+            list.warnings.push(format!("the agent of {cluster} {text}; see `rialto check`"));
+        }
         for gateway in &inventory.gateways {
             let routes = inventory.routes.iter().filter(|route| {
                 route.gateway == gateway.name && visibility.reads_services_in(&route.namespace)
             });
             let mut routes: Vec<_> = routes.cloned().collect();
             let mut gateway = match visibility.reads_services_in(&gateway.name.namespace) {
-                true => gateway.clone(),
+                true => with_edge_findings(gateway.clone(), findings),
                 false if routes.is_empty() => continue,
                 false => GatewaySummary { listeners: Vec::new(), problem: None, ..gateway.clone() },
             };
@@ -50,6 +56,18 @@ pub fn gateways(visibility: &Visibility, liveness: &LivenessReport) -> GatewayLi
         }
     }
     list
+}
+
+/// On machines, only an edge knows whether its cluster imports a route's backend.
+fn with_edge_findings(mut gateway: GatewaySummary, findings: &[Finding]) -> GatewaySummary {
+    let subject = format!("Gateway {} ", gateway.name);
+    let is_own = |it: &&Finding| it.about == ABOUT_EDGE_ROUTES && it.text.contains(&subject);
+    if gateway.status == EdgeStatus::Accepted
+        && let Some(finding) = findings.iter().find(is_own)
+    {
+        (gateway.status, gateway.problem) = (EdgeStatus::Degraded, Some(finding.text.clone()));
+    }
+    gateway
 }
 
 /// Lists `authorities`, and the reported certificates that the user may read. `liveness` is

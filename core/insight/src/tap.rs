@@ -91,7 +91,11 @@ impl TapRound {
                         that are connected to it are not covered";
             warnings.push(text.into());
         }
-        if !state.services().any(|known| known == service) {
+        let mut gateways = liveness.subscribers.iter().filter_map(|it| it.gateway.as_ref());
+        let is_known = state.services().any(|known| known == service)
+            || state.subset(service).is_some()
+            || gateways.any(|it| it.to_string() == service.to_string());
+        if !is_known {
             warnings.push(format!(
                 "no service is named {service}, so only edges can have calls for it; \
                  `rialto get services` lists the names"

@@ -9,6 +9,7 @@
 //! available metrics violate a guard, or when a step reaches its deadline. The steps of a
 //! [`staged`] change are clusters in place of weights.
 
+pub mod control;
 mod guard;
 mod monitor;
 pub mod staged;
@@ -50,6 +51,7 @@ pub fn next_action(
     let inconclusive =
         inconclusive_reason(rollout, metrics, is_settled).filter(|_| !plan.guards.is_empty());
     let step = StepState {
+        word: "step",
         number: rollout.step,
         is_last: rollout.is_last_step(),
         phase: rollout.phase,
@@ -62,6 +64,8 @@ pub fn next_action(
 /// Where a rollout of either kind is.
 #[derive(Debug, Clone, Copy)]
 struct StepState {
+    /// What its steps are called.
+    word: &'static str,
     number: u32,
     is_last: bool,
     phase: RolloutPhase,
@@ -81,12 +85,17 @@ fn decide(step: StepState, violation: Option<String>, inconclusive: Option<Strin
     }
     if let Some(why) = inconclusive {
         let Some(deadline) = step.deadline else { return NextAction::Wait(why) };
-        let (step, deadline) = (step.number, duration::format(deadline));
-        let why = format!("step {step} reached its deadline of {deadline} (`--deadline`): {why}");
+        let (step, deadline) =
+            (format!("{} {}", step.word, step.number), duration::format(deadline));
+        let why = format!("{step} reached its deadline of {deadline} (`--deadline`): {why}");
         return NextAction::Propose(RolloutTransition::GoBack { why });
     }
     if !step.left.is_zero() {
-        return NextAction::Wait(format!("this step lasts another {}", format_rounded(step.left)));
+        return NextAction::Wait(format!(
+            "this {} lasts another {}",
+            step.word,
+            format_rounded(step.left)
+        ));
     }
     NextAction::Propose(if step.is_last {
         RolloutTransition::Finish

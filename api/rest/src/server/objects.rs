@@ -33,6 +33,14 @@ use super::session::{self, SessionApi};
 use super::{path, watch};
 use crate::{diff, limits};
 
+/// What a revert did, or would do.
+#[derive(Debug)]
+pub struct Reverted {
+    pub entry: HistoryEntry,
+    pub gains: Vec<AccessGain>,
+    pub warnings: Vec<String>,
+}
+
 /// The stored resources and their history. Reads return only what the user may see.
 #[async_trait]
 pub trait ResourceApi: Debug + Send + Sync {
@@ -96,18 +104,10 @@ pub trait ResourceApi: Debug + Send + Sync {
         count: usize,
     ) -> ApiResult<History>;
 
-    async fn revert(
-        &self,
-        to: Revision,
-        context: WriteContext,
-    ) -> ApiResult<(HistoryEntry, Vec<AccessGain>)>;
+    async fn revert(&self, to: Revision, context: WriteContext) -> ApiResult<Reverted>;
 
     /// Reverts the changes of one revision only.
-    async fn undo(
-        &self,
-        revision: Revision,
-        context: WriteContext,
-    ) -> ApiResult<(HistoryEntry, Vec<AccessGain>)>;
+    async fn undo(&self, revision: Revision, context: WriteContext) -> ApiResult<Reverted>;
 }
 
 type Backend = State<Arc<dyn ResourceApi>>;
@@ -319,11 +319,11 @@ pub(super) async fn revision_action(
     let (revision, verb) = path::split_action(&segment, &["revert", "undo"])?;
     let revision: Revision = path::parse_name(revision)?;
     let reason = context.reason.clone();
-    let ((entry, gains), command) = if verb == "undo" {
+    let (Reverted { entry, gains, warnings }, command) = if verb == "undo" {
         (api.undo(revision, context).await?, command::undo(revision, reason.as_deref()))
     } else {
         (api.revert(revision, context).await?, command::revert(revision, reason.as_deref()))
     };
     let diff = entry.changes.iter().map(diff::of_change).collect();
-    Ok(Json(RevertResult { entry, gains, diff, command }))
+    Ok(Json(RevertResult { entry, gains, warnings, diff, command }))
 }

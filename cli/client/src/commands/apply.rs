@@ -16,9 +16,12 @@ use crate::failure::{CliError, Exit};
 use crate::limits;
 use crate::print::{self, OutputFormat, Printer, Style};
 
+mod preview;
 pub(super) mod prune;
 mod staged;
 mod stale;
+
+pub(crate) use preview::Preview;
 
 /// Create or update resources from files
 #[derive(Debug, clap::Args)]
@@ -86,11 +89,15 @@ pub(super) async fn run(mut arguments: Arguments) -> Result<Exit, CliError> {
     }
     staged::warn_about_annotations(&found);
     let leftovers = prune::find_leftovers(&client, scope).await?;
-    let mut results = put_all(&client, &found, &arguments, &printer).await?;
+    let targets: Vec<Deletion> = leftovers.into_iter().filter_map(Deletion::of_listed).collect();
+    let mut results = WriteBatch { is_diff: arguments.diff, ..WriteBatch::default() };
+    if arguments.options.dry_run {
+        results.preview = Preview::fetch(&client, &found, &targets).await;
+    }
+    put_all(&client, &found, &arguments, &printer, &mut results).await?;
     if results.failed.is_empty() {
-        let targets = leftovers.into_iter().filter_map(Deletion::of_listed).collect();
         results.delete_all(&client, targets, &arguments.options.write_options(), &printer).await?;
-    } else if !leftovers.is_empty() {
+    } else if !targets.is_empty() {
         print::warnings(["nothing is pruned, because an object was not applied"]);
     }
     results.finish(&client, &arguments.options, &printer).await
@@ -101,8 +108,8 @@ async fn put_all(
     found: &[LoadedResource],
     arguments: &Arguments,
     printer: &Printer,
-) -> Result<WriteBatch, CliError> {
-    let mut results = WriteBatch { is_diff: arguments.diff, ..WriteBatch::default() };
+    results: &mut WriteBatch,
+) -> Result<(), CliError> {
     let dry_run = arguments.options.dry_run;
     let mut failed_protection = None;
     for found in found {
@@ -144,7 +151,7 @@ async fn put_all(
             }
         }
     }
-    Ok(results)
+    Ok(())
 }
 
 fn is_unauthenticated(failure: &CliError) -> bool {
@@ -183,6 +190,7 @@ pub(crate) struct WriteBatch {
     warning_count: usize,
     /// Hides unchanged objects, and makes any other an exit code.
     is_diff: bool,
+    pub(crate) preview: Preview,
 }
 
 impl WriteBatch {
@@ -190,11 +198,16 @@ impl WriteBatch {
         &mut self,
         printer: &Printer,
         key: Key,
-        written: WriteResponse,
+        mut written: WriteResponse,
         dry_run: bool,
     ) -> Result<(), CliError> {
-        let warnings = self.warnings_to_show(&written.warnings);
-        print::warnings(warnings.iter().map(|warning| format!("{key}: {warning}")));
+        self.preview.correct(&key, &mut written);
+        let subject = format!("{key} ");
+        let describe = |warning: &String| match warning.starts_with(&subject) {
+            true => warning.clone(),
+            false => format!("{key}: {warning}"),
+        };
+        print::warnings(self.warnings_to_show(&written.warnings).iter().map(describe));
         print_gains(&written.gains);
         match printer.format {
             _ if self.is_diff && written.outcome == WriteOutcome::Unchanged => {}
@@ -237,7 +250,8 @@ impl WriteBatch {
                 (Err(Error::Refused(problem)), Some(revision))
                     if options.dry_run
                         && problem.code == Code::InUse
-                        && !self.written.is_empty() =>
+                        && !self.written.is_empty()
+                        && !self.preview.is_refused(&problem) =>
                 {
                     Ok(WriteResponse {
                         outcome: WriteOutcome::Deleted,

@@ -8,7 +8,7 @@ use rialto_types::object::Key;
 use rialto_types::resource::statement::Handover;
 
 use super::ApiOptions;
-use super::apply::{ChangeOptions, Deletion, WriteBatch, prune};
+use super::apply::{ChangeOptions, Deletion, Preview, WriteBatch, prune};
 use super::documents::{self, DirectoryOptions, InputFiles};
 use super::selector::{Selection, Selector, selects};
 use super::target::{self, KindOrWord, KindOrWordParser};
@@ -73,6 +73,9 @@ async fn delete(
 ) -> Result<Exit, CliError> {
     let (client, printer) = api.client_and_printer()?;
     let mut results = WriteBatch::default();
+    if options.dry_run && handover.is_none() {
+        results.preview = Preview::fetch(&client, &[], &targets).await;
+    }
     let write = WriteOptions { handover, ..options.write_options() };
     results.delete_all(&client, targets, &write, &printer).await?;
     results.finish(&client, options, &printer).await

@@ -52,7 +52,8 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
         RevertTarget::To(to) => client.revert(to, &options).await?,
         RevertTarget::Only(revision) => client.undo(revision, &options).await?,
     };
-    let RevertResult { entry, gains, .. } = &result;
+    let RevertResult { entry, gains, warnings, .. } = &result;
+    crate::print::warnings(warnings.iter().take(crate::limits::WARNINGS_SHOWN_MAX));
     print_gains(gains);
     let text = if printer.format == OutputFormat::Name {
         format!("{}\n", entry.revision)

@@ -135,6 +135,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
     let RolloutSelector { service, options: change, api } = &steered;
     let (client, printer) = api.client_and_printer()?;
     let written = client.control_rollout(service, steer, &change.write_options()).await?;
+    print::warnings(&written.warnings);
     let what = match steer {
         RolloutControl::Pause => "is paused",
         RolloutControl::Resume => "is resumed",

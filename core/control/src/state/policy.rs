@@ -1,5 +1,7 @@
 //! Validates routes and policies: errors that reject a write, and warnings.
 
+use std::collections::BTreeSet;
+
 use rialto_types::duration;
 use rialto_types::id::{ResourceName, ServiceName, Timestamp};
 use rialto_types::object::{BuiltInRole, Key, Kind, Resource, Spec};
@@ -13,9 +15,8 @@ use crate::limits;
 impl State {
     /// Whether any policy or Guardrail has a rate limit or capacity, which need quota messages.
     pub fn has_rate_limits(&self) -> bool {
-        let staged = self.active_staged_changes().flat_map(|(_, record)| &record.objects);
         let current = self.resources(Kind::TrafficPolicy).chain(self.resources(Kind::Guardrail));
-        current.chain(staged.filter_map(|object| object.previous.as_ref())).any(|resource| {
+        current.chain(self.previous_versions()).any(|resource| {
             matches!(&resource.spec, Spec::TrafficPolicy(spec)
                 if !spec.limits.is_empty() || !spec.capacity.is_empty())
                 || matches!(&resource.spec, Spec::Guardrail(spec) if !spec.limits.is_empty())
@@ -25,6 +26,18 @@ impl State {
     /// Formats `field_warnings` as text.
     pub fn warnings(&self, resource: &Resource) -> Vec<String> {
         self.field_warnings(resource).iter().map(FieldError::to_string).collect()
+    }
+
+    /// A warning for each rollout under way whose weights differ from those of this route.
+    pub fn rollouts_ended_by(&self, route: &Resource) -> Vec<String> {
+        let is_ended = |service: &ServiceName| {
+            self.rollout(service).is_some_and(|it| it.phase.is_active())
+                && self.manual_change(service).is_some()
+        };
+        let Some(namespace) = &route.metadata.namespace else { return Vec::new() };
+        let parents = route.parents().iter().map(|parent| parent.service(namespace));
+        let ended: BTreeSet<ServiceName> = parents.filter(is_ended).collect();
+        ended.iter().map(|service| format!("this ends the rollout of {service}")).collect()
     }
 
     /// Warnings about a valid object that a user wrote: dangling references, and exports that
@@ -123,9 +136,15 @@ impl State {
         if self.is_exported(&service) {
             return Vec::new();
         }
-        let referrers = self.objects.referrers(&Reference::Service(service.clone()));
-        referrers
-            .map(|resource| format!("{} names {service}, which nobody exports", resource.key()))
+        let reference = Reference::Service(service.clone());
+        let current = self.objects.referrers(&reference).map(|it| it.key().to_string());
+        let previous = self
+            .previous_versions()
+            .filter(|it| it.referenced().any(|named| named == reference))
+            .map(|it| format!("the previous version of the staged {}", it.key()));
+        current
+            .chain(previous)
+            .map(|by| format!("{by} names {service}, which nobody exports"))
             .collect()
     }
 }

@@ -33,6 +33,8 @@ pub struct StagedMonitor {
     cursor: WindowCursor,
     /// By service and stage.
     samples: BTreeMap<(ServiceName, u32), CanaryMetrics>,
+    /// When each sample last had a failure that an earlier version may have caused.
+    failed_at: BTreeMap<(ServiceName, u32), Timestamp>,
     /// When all gateways that the stage concerns were first seen to serve it.
     acknowledged: Option<Timestamp>,
     /// The requests since then that count towards `plan.requests`.
@@ -83,6 +85,7 @@ impl StagedMonitor {
             Some(_) => self.inconclusive_reason(record, &samples, seen.window.gaps()),
         };
         let step = StepState {
+            word: "stage",
             number: record.step,
             is_last: record.is_last_step(),
             phase: record.phase,
@@ -95,6 +98,7 @@ impl StagedMonitor {
 
     fn count(&mut self, record: &StagedRecord, seen: Observation<'_>, now: Timestamp) {
         let over = observed_for(record.since, now).unwrap_or_default();
+        let stage_age = record.since.age(now);
         let acknowledged_for = self.acknowledged.map(|at| at.age(now)).unwrap_or_default();
         // By the wall clock: `now` starts again with this node, and harm must not become baseline.
         let change_age = record.began_at.age(seen.wall).saturating_add(limits::BASELINE_MARGIN);
@@ -108,12 +112,19 @@ impl StagedMonitor {
         let is_watched = |flow: &FlowSelector<'_>| sample_key(record, flow).is_some();
         seen.window.read_new(&mut self.cursor, is_watched, |flow, age, counts| {
             let Some((service, stage)) = sample_key(record, flow) else { return };
-            if is_baseline(stage, age) && is_of_earlier_attempt(age) {
-                return;
-            }
             let requests = counts.requests;
             let counts = without_accepted(record, flow, counts);
             let counts = TrafficCounts { unanswered: Histogram::default(), ..counts };
+            let failed_at = self.failed_at.entry((service.clone(), stage)).or_default();
+            let is_settling = (over..stage_age).contains(&age) && stage <= record.step;
+            if !is_settling && counts.errors + counts.refused + counts.client_errors > 0 {
+                let age = u64::try_from(age.as_millis()).unwrap_or(u64::MAX);
+                let end = Timestamp::from_unix_ms(seen.wall.unix_ms.saturating_sub(age));
+                *failed_at = end.max(*failed_at);
+            }
+            if (is_baseline(stage, age) || is_settling) && is_of_earlier_attempt(age) {
+                return;
+            }
             let sample = self.samples.entry((service.clone(), stage)).or_default();
             if is_baseline(stage, age) {
                 sample.baseline.merge(&counts);
@@ -122,6 +133,12 @@ impl StagedMonitor {
                 if age < acknowledged_for && is_judged(record, stage) {
                     self.requests = self.requests.saturating_add(requests);
                 }
+            } else if is_settling
+                && (stage < record.step
+                    || failed_at.plus(limits::ROLLOUT_SETTLE_TIME) < record.since)
+            {
+                // Both versions served these calls, but the previous one was not failing.
+                sample.canary.merge(&TrafficCounts { latency: Histogram::default(), ..counts });
             }
             let Some(to) = flow.to else { return };
             let stage = record.plan.stage_of(flow.from);

@@ -79,9 +79,9 @@ fn check_complete(files: &InputFiles, found: &[LoadedResource]) -> Result<(), Cl
         return Err(CliError::usage(text).with_hint("add `-R`, or name the files"));
     }
     let used: BTreeSet<&str> = found.iter().map(|it| it.origin.file.as_str()).collect();
-    let mut names = files.files.iter().map(|file| file.display().to_string());
+    let mut names = files.empty.iter().chain(&files.files).map(|file| file.display().to_string());
     let Some(empty) = names.find(|name| !used.contains(name.as_str())) else { return Ok(()) };
-    let hint = "did the command that wrote it fail? Delete the file to prune its objects";
+    let hint = "did the command that wrote it fail? Leave it out to prune its objects";
     Err(CliError::usage(format!("`--prune` stops at `{empty}`, which is empty")).with_hint(hint))
 }
 

@@ -45,6 +45,8 @@ pub(crate) struct InputFiles {
     pub(crate) files: Vec<PathBuf>,
     /// The subdirectories that were not read, and broken links that may stand for one.
     pub(crate) skipped: Vec<PathBuf>,
+    /// The given directories that have no file.
+    pub(crate) empty: Vec<PathBuf>,
 }
 
 impl InputFiles {
@@ -79,6 +81,12 @@ impl InputFiles {
         print::warnings(found.skipped.iter().filter(|it| it.is_dir()).map(|directory| {
             format!("`{}` is a directory, and is skipped; `-R` reads it", directory.display())
         }));
+        let has_files = |path: &PathBuf| found.files.iter().any(|file| file.starts_with(path));
+        found.empty = paths.iter().filter(|it| it.is_dir() && !has_files(it)).cloned().collect();
+        if !found.files.is_empty() {
+            let describe = |it: &PathBuf| format!("`{}` has no YAML or JSON file", it.display());
+            print::warnings(found.empty.iter().map(describe));
+        }
         Ok(found)
     }
 }

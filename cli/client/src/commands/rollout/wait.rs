@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use rialto_rest::client::RestClient;
-use rialto_types::id::{Revision, ServiceName};
+use rialto_types::id::{Revision, ServiceName, Timestamp};
 use rialto_types::object::Key;
 use rialto_types::resource::rollout::{Rollout, RolloutPhase};
 use rialto_types::resource::staged::StagedChange;
@@ -29,10 +29,14 @@ pub(crate) struct Progress {
     why: String,
     #[serde(skip)]
     pub(crate) is_active: bool,
+    /// When it began, and when it ended or reached its step.
+    #[serde(skip)]
+    span: (Timestamp, Timestamp),
 }
 
 impl Progress {
     fn of_rollout(rollout: Rollout) -> Self {
+        let span = (rollout.began_at, rollout.since);
         let Rollout { service, to, plan, phase, step, percent, began, why, .. } = rollout;
         Self {
             services: vec![service],
@@ -43,13 +47,25 @@ impl Progress {
             step: format!("step {step} of {} ({percent}% to {to})", plan.steps.len()),
             why,
             is_active: phase.is_active(),
+            span,
         }
     }
 
     fn of_change(change: StagedChange) -> Self {
+        let span = (change.began_at, change.since);
         let StagedChange { services, objects, plan, phase, halted, step, began, why, .. } = change;
         let step = format!("stage {step} of {} ({})", plan.stages.len(), plan.stage_name(step));
-        Self { services, objects, began, phase, halted, step, why, is_active: phase.is_active() }
+        Self {
+            services,
+            objects,
+            began,
+            phase,
+            halted,
+            step,
+            why,
+            is_active: phase.is_active(),
+            span,
+        }
     }
 
     /// Objects may leave a staged change, and one revision may begin several.
@@ -82,12 +98,14 @@ pub(crate) async fn fetch(client: &RestClient) -> Result<Vec<Progress>, CliError
     Ok(listed.items.into_iter().map(Progress::of_rollout).chain(staged).collect())
 }
 
-/// What is under way for a service, or else what began last.
+/// What is under way for a service, or else what ended last and all that ran beside it.
 pub(super) fn of_service(mut all: Vec<Progress>, service: &ServiceName) -> Vec<Progress> {
     all.retain(|it| it.services.contains(service));
-    let last = all.iter().map(|it| it.began).max();
-    let has_active = all.iter().any(|it| it.is_active);
-    all.retain(|it| if has_active { it.is_active } else { Some(it.began) == last });
+    if all.iter().any(|it| it.is_active) {
+        all.retain(|it| it.is_active);
+    } else if let Some(last) = all.iter().max_by_key(|it| (it.span.1, it.began)).cloned() {
+        all.retain(|it| it.began == last.began || it.span.1 > last.span.0);
+    }
     all
 }
 
@@ -153,3 +171,6 @@ fn describe(progress: &Progress) -> String {
         None => format!("{subject} is still at {step}: {why}\n"),
     }
 }
+
+#[cfg(test)]
+mod tests;

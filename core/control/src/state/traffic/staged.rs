@@ -25,6 +25,9 @@ use crate::state::{ApplyContext, ApplyError, Effect, State, Success};
 pub const ENDS_STAGED_CHANGE: &str =
     "this ends its staged change, and takes effect in all clusters";
 
+/// How the warning ends for a write of a version whose staged change did not finish.
+pub const UNPROVEN_VERSION: &str = "although that version did not pass its stages";
+
 /// The stored record of a staged change.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -137,6 +140,13 @@ impl State {
         self.active_staged_changes().find_map(|(_, record)| {
             Some((record, record.objects.iter().find(|object| object.key == *key)?))
         })
+    }
+
+    /// The versions that staged changes replace. They are in force in some clusters, or in all
+    /// after a revert.
+    pub(in crate::state) fn previous_versions(&self) -> impl Iterator<Item = &Resource> {
+        let objects = self.active_staged_changes().flat_map(|(_, record)| &record.objects);
+        objects.filter_map(|object| object.previous.as_ref())
     }
 
     /// The ids of the changes that have not reached a cluster.
@@ -406,9 +416,8 @@ impl State {
         key: &Key,
         reference: &Reference,
     ) -> Result<(), ApplyError> {
-        let objects = self.active_staged_changes().flat_map(|(_, record)| &record.objects);
-        let previous = objects.filter_map(|object| object.previous.as_ref());
-        let naming = previous.filter(|it| it.referenced().any(|named| named == *reference));
+        let naming =
+            self.previous_versions().filter(|it| it.referenced().any(|named| named == *reference));
         let by: Vec<String> = naming.map(|it| it.key().to_string()).collect();
         if by.is_empty() {
             return Ok(());
@@ -543,10 +552,8 @@ impl State {
                 }
             }
             if !is_same && let Some(began) = self.unfinished_change_to(change) {
-                effect.warnings.push(format!(
-                    "{key} gets the version of {began} in all clusters, although that version did \
-                     not pass its stages"
-                ));
+                let text = format!("{key} gets the version of {began} in all clusters");
+                effect.warnings.push(format!("{text}, {UNPROVEN_VERSION}"));
             }
         }
         if has_ended {

@@ -2,7 +2,7 @@
 
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::ServiceName;
-use rialto_types::object::{Key, Resource, Spec};
+use rialto_types::object::{Key, Kind, Resource, Spec};
 use rialto_types::resource::route::{BackendRef, HEADER_SHIFT_RULE};
 
 use super::has_parent;
@@ -38,13 +38,20 @@ pub fn unshift(
     let own = vec![BackendRef::new(service.name.clone(), 1)];
     let mut unshift = Unshift::default();
     if scope == UnshiftScope::All {
-        let Some(selection) = rules::select_moved(service, &after.iter().collect::<Vec<_>>())
+        let Some(mut selection) = rules::select_moved(service, &after.iter().collect::<Vec<_>>())
         else {
             let text = format!(
                 "{service} has no rule for all requests, and its rules do not share backends"
             );
             return Err(Problem::new(Code::Conflict, text).with_hint("edit the rule that you mean"));
         };
+        // Somebody has reset the default rule, such as by applying its file again.
+        if selection.moved.iter().all(|rule| rule.backends == own) {
+            let is_of_shift = |rule: &mut ShiftRule| {
+                after.iter().any(|it| it.key() == rule.id.route && is_made_by_shift(it, service))
+            };
+            selection.moved.extend(selection.unmoved.extract_if(.., is_of_shift));
+        }
         for (route, rule) in selection.moved.iter().map(|rule| (&rule.id.route, &rule.id)) {
             let route = after.iter_mut().find(|candidate| candidate.key() == *route);
             rules::set_backends(route.expect("the rule is of these routes"), rule, own.clone());
@@ -57,7 +64,10 @@ pub fn unshift(
         let is_changed = before != after;
         let is_idle = rules::from_route(after).iter().all(|rule| rule.backends == own)
             && (after.spec.backends().is_empty() || rules::is_removable(after, &remaining));
-        let is_removed = is_idle && (is_changed || scope == UnshiftScope::All);
+        // A label says that somebody manages the route.
+        let is_removed = is_idle
+            && (is_changed || scope == UnshiftScope::All)
+            && after.metadata.labels.is_empty();
         if before.metadata.is_stated() || (!is_changed && !is_removed) {
             continue;
         }
@@ -72,6 +82,16 @@ pub fn unshift(
         unshift.routes.push((key, (!is_removed).then(|| after.clone())));
     }
     Ok(unshift)
+}
+
+/// Whether a route is like those that a shift creates for TCP and UDP ports.
+fn is_made_by_shift(route: &Resource, service: &ServiceName) -> bool {
+    let Resource { metadata, spec } = route;
+    let suffix = metadata.name.as_str().strip_prefix(service.name.as_str());
+    matches!(spec.kind(), Kind::TcpRoute | Kind::UdpRoute)
+        && matches!(suffix, Some("" | "-shift"))
+        && metadata.labels.is_empty()
+        && metadata.annotations.is_empty()
 }
 
 pub(super) fn without_by_header(route: &Resource) -> Resource {

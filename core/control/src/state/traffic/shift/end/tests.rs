@@ -126,3 +126,27 @@ fn ending_a_shift_resets_every_shifted_rule_for_any_form_of_catch_all() {
         expect!["HTTPRoute books/reviews keeps reviews; reviews"],
     );
 }
+
+#[test]
+fn a_route_with_labels_stays() {
+    let labelled = |backend: &str| {
+        let rules = json!([{ "backendRefs": [reference(backend)] }]);
+        let mut route = route("reviews", &["reviews"], rules);
+        route.metadata.labels.insert("team".into(), "books".into());
+        [route]
+    };
+    check(&labelled("reviews"), expect!["nothing to end"]);
+    check(&labelled("reviews-v2"), expect!["HTTPRoute books/reviews keeps reviews"]);
+}
+
+#[test]
+fn a_shift_ends_on_other_ports_after_the_default_rule_was_reset() {
+    let rule = json!({ "backendRefs": [reference("reviews")], "timeouts": { "request": "1s" } });
+    let reset = route("reviews", &["reviews"], json!([rule]));
+    let udp = |name: &str| {
+        let rules = json!([{ "backendRefs": [reference("reviews-v2")] }]);
+        Document { kind: "UDPRoute".into(), ..route(name, &["reviews"], rules) }
+    };
+    check(&[reset.clone(), udp("reviews")], expect!["delete UDPRoute books/reviews"]);
+    check(&[reset, udp("mine")], expect!["nothing to end"]);
+}
