@@ -142,6 +142,16 @@ pub(crate) const CALLER_BACKENDS_MAX: usize = 4;
 pub(crate) const CALLER_CUT_OFF_TIME: Duration = Duration::from_secs(15 * 60);
 /// Refusals in a row after which a served caller needs attention. One or two may be wrong requests.
 pub(crate) const CALLER_REFUSALS_MIN: u64 = 3;
+/// A workload may have lost its identity if unknown callers of its cluster began to be denied at
+/// most this long after its last call. A pod's restart fits into it.
+pub(crate) const CALLER_HANDOVER_TIME: Duration = Duration::from_secs(60);
+/// Its last call may also be reported this much later: gateways learn and report at their own pace.
+pub(crate) const CALLER_HANDOVER_OVERLAP: Duration = Duration::from_secs(6);
+/// It has stopped calling after this time, five reports, and this multiple of its last pause.
+pub(crate) const CALLER_QUIET_TIME: Duration = Duration::from_secs(10);
+pub(crate) const CALLER_QUIET_PAUSES: u32 = 2;
+/// After this long without a denial, the next denial of unknown callers counts as their first.
+pub(crate) const CALLER_DENIALS_MEMORY: Duration = Duration::from_secs(120);
 
 // taps
 

@@ -22,6 +22,8 @@ use crate::past_callers::{PastCaller, PastCallers};
 pub struct CallerHistory {
     cursor: WindowCursor,
     services: BTreeMap<ServiceName, BTreeMap<Caller, CallerRecord>>,
+    /// Recent denials of callers without an identity, whether or not any was ever served.
+    unknown: BTreeMap<ServiceName, BTreeMap<ClusterName, UnknownDenials>>,
     /// When observation began, or when the memory ends.
     since: Option<Timestamp>,
 }
@@ -31,6 +33,8 @@ type Caller = (ClusterName, Option<SpiffeId>);
 #[derive(Debug, Clone, Default)]
 struct CallerRecord {
     last_served: Timestamp,
+    /// The time between the last two reports in which it was served.
+    last_pause: Duration,
     /// The other services that its calls were routed to, the most recent last.
     backends: Vec<ServiceName>,
     /// The end of the last report in which most of its calls were admitted.
@@ -38,6 +42,14 @@ struct CallerRecord {
     /// The refusals since then.
     refusals: u64,
     last_refusal: Option<(Timestamp, Code)>,
+}
+
+/// A series of denials of one cluster's unknown callers.
+#[derive(Debug, Clone, Copy)]
+struct UnknownDenials {
+    first: Timestamp,
+    last: Timestamp,
+    count: u64,
 }
 
 /// The callers that one service has served, and that are now refused.
@@ -89,6 +101,7 @@ impl CallerHistory {
         self.forget(catalog, now);
         let problems = self.services.iter().filter_map(|(name, callers)| {
             let problem = refused(callers, now)
+                .or_else(|| lost_identity(callers, self.unknown.get(name)?, now))
                 .or_else(|| cut_off(callers, catalog.services.get(name), now))?;
             Some((name.clone(), problem))
         });
@@ -137,6 +150,11 @@ impl CallerHistory {
 
     fn record(&mut self, report: BTreeMap<(ServiceName, Caller), ReportedCalls>, end: Timestamp) {
         for ((service, caller), calls) in report {
+            if caller.1.is_none() && calls.code == Some(Code::AccessDenied) {
+                let clusters = self.unknown.entry(service.clone()).or_default();
+                let denials = clusters.entry(caller.0.clone()).or_insert(UnknownDenials::at(end));
+                denials.add(calls.refused, end);
+            }
             let callers = self.services.entry(service).or_default();
             if calls.served > 0 || callers.contains_key(&caller) {
                 callers.entry(caller).or_default().add(&calls, end);
@@ -168,6 +186,10 @@ impl CallerHistory {
             self.services.entry(service).or_default().remove(&caller);
         }
         self.services.retain(|_, callers| !callers.is_empty());
+        self.unknown.retain(|_, clusters| {
+            clusters.retain(|_, it| it.last.age(now) < limits::CALLER_DENIALS_MEMORY);
+            !clusters.is_empty()
+        });
     }
 }
 
@@ -210,10 +232,39 @@ fn is_callers_fault(code: Code) -> bool {
     )
 }
 
+impl UnknownDenials {
+    fn at(time: Timestamp) -> Self {
+        Self { first: time, last: time, count: 0 }
+    }
+
+    fn add(&mut self, count: u64, end: Timestamp) {
+        if self.last.age(end) >= limits::CALLER_DENIALS_MEMORY {
+            *self = Self::at(end);
+        }
+        (self.first, self.last) = (self.first.min(end), self.last.max(end));
+        self.count = self.count.saturating_add(count);
+    }
+
+    /// Whether the denials began when the caller's calls ended, and have gone on without it since.
+    fn replace(&self, caller: &CallerRecord, now: Timestamp) -> bool {
+        let last_call = caller.last_served.max(caller.last_admitted);
+        let usual_pause = caller.last_pause.saturating_mul(limits::CALLER_QUIET_PAUSES);
+        self.count >= limits::CALLER_REFUSALS_MIN
+            && self.last.age(now) < limits::TRAFFIC_WINDOW_DEFAULT
+            && caller.last_served.age(now) < limits::CALLER_SERVED_TIME
+            && caller.last_served.age(self.first) <= limits::CALLER_HANDOVER_TIME
+            && self.first.age(last_call) <= limits::CALLER_HANDOVER_OVERLAP
+            && last_call.age(self.last) >= usual_pause.max(limits::CALLER_QUIET_TIME)
+    }
+}
+
 impl CallerRecord {
     /// The reports of different gateways come in any order.
     fn add(&mut self, calls: &ReportedCalls, end: Timestamp) {
         if calls.served > 0 {
+            if self.last_served != Timestamp::default() && end > self.last_served {
+                self.last_pause = self.last_served.age(end);
+            }
             self.last_served = self.last_served.max(end);
             self.add_backends(&calls.backends);
         }
@@ -264,6 +315,31 @@ fn refused(callers: &BTreeMap<Caller, CallerRecord>, now: Timestamp) -> Option<R
     let (names, reasons) = (abbreviate(&names, limits::CHECK_NAMES_MAX), Vec::from_iter(reasons));
     let text = format!("{names} {verbs} now refused: {}", reasons.join(", "));
     Some(RefusedCallers { text, has_workload })
+}
+
+/// The workloads whose calls seem to go on without their identity. Reports have no addresses, so
+/// only the timing connects the two.
+fn lost_identity(
+    callers: &BTreeMap<Caller, CallerRecord>,
+    unknown: &BTreeMap<ClusterName, UnknownDenials>,
+    now: Timestamp,
+) -> Option<RefusedCallers> {
+    let lost = callers.iter().filter(|((cluster, identity), record)| {
+        identity.as_ref().is_some_and(|it| it.as_workload().is_some())
+            && unknown.get(cluster).is_some_and(|denials| denials.replace(record, now))
+    });
+    let names: Vec<String> = lost.map(|(caller, _)| name_of(caller)).collect();
+    let (whose, were) = match names.len() {
+        0 => return None,
+        1 => ("its", "it was"),
+        _ => ("their", "they were"),
+    };
+    let text = format!(
+        "{} may have lost {whose} identity: {were} served until unknown callers there began to be \
+         refused",
+        abbreviate(&names, limits::CHECK_NAMES_MAX)
+    );
+    Some(RefusedCallers { text, has_workload: false })
 }
 
 /// The recent callers of a service that has lost its name. Their lookups fail, so no gateway sees

@@ -1,8 +1,11 @@
 //! Finds the probable causes of a service's problems in the rest of its page.
 
+use std::collections::BTreeSet;
+
 use rialto_control::saturate::millis;
 use rialto_types::error::Code;
 use rialto_types::id::{ClusterName, Revision, ServiceName};
+use rialto_types::text::abbreviate;
 use rialto_types::traffic::Rates;
 use rialto_types::view::diagnosis::{
     DependencyLine, ProbableCause, ServiceTopic, StatusClass, StatusLine,
@@ -31,12 +34,14 @@ impl FederationView {
         backends.retain(|it| it.weight > 0 && it.service != *service);
         backends.sort_by(|a, b| a.service.cmp(&b.service));
         backends.dedup_by(|a, b| a.service == b.service);
-        let groups: [Vec<ProbableCause>; 6] = [
+        let by_status = status_causes(page, statuses);
+        let groups: [Vec<ProbableCause>; 7] = [
             cells.filter_map(|cell| self.cluster_cause(service, cell)).collect(),
             self.link_causes(page),
             backends.into_iter().filter_map(|it| self.backend_cause(it)).collect(),
             page.dependencies.iter().filter_map(dependency_cause).collect(),
-            status_causes(page, statuses),
+            identity_cause(service, page, &by_status).into_iter().collect(),
+            by_status.into_iter().map(|(cause, _)| cause).collect(),
             latency_cause(page).into_iter().collect(),
         ];
         groups.into_iter().flat_map(|it| it.into_iter().take(limits::VIEW_CAUSES_MAX)).collect()
@@ -146,7 +151,46 @@ fn dependency_cause(line: &DependencyLine) -> Option<ProbableCause> {
     })
 }
 
-fn status_causes(page: &ServicePage, statuses: &[CodedLine]) -> Vec<ProbableCause> {
+/// A cause, and the error code of the gateway that ended its calls.
+type CodedCause = (ProbableCause, Option<Code>);
+
+/// Explains the denials of callers without an identity, if denials are among the causes.
+fn identity_cause(
+    service: &ServiceName,
+    page: &ServicePage,
+    by_status: &[CodedCause],
+) -> Option<ProbableCause> {
+    let (denials, _) = by_status.iter().find(|(_, code)| *code == Some(Code::AccessDenied))?;
+    let denied = page.refusals.iter().filter(|it| it.code == Code::AccessDenied);
+    let unknown = denied.filter(|it| it.identity.is_none());
+    let clusters: BTreeSet<String> = unknown.map(|it| it.cluster.to_string()).collect();
+    let agents = match clusters.len() {
+        0 => return None,
+        1 => "its agent does",
+        _ => "their agents do",
+    };
+    let clusters = abbreviate(&Vec::from_iter(clusters), limits::CHECK_NAMES_MAX);
+    let text = format!("callers in {clusters} have no identity: {agents} not know their address");
+    let detail = format!(
+        "`rialto tap {service} --status refused` shows the address; in a fleet, list it under \
+         `callers` in the registry file; in Kubernetes, check that the pod's address is not \
+         translated and that the pod is not on the host network"
+    );
+    let topic = Some(ServiceTopic::Callers);
+    Some(ProbableCause { detail: Some(detail), topic, ..cause(denials.level, text) })
+}
+
+/// ` (books/cart in east)`: who got the code, the most frequent first. Empty for failures.
+fn refused_names(page: &ServicePage, code: Option<Code>) -> String {
+    let refusals = page.refusals.iter().filter(|it| Some(it.code) == code);
+    let names: Vec<String> = refusals.map(|it| it.text.clone()).collect();
+    if names.is_empty() {
+        return String::new();
+    }
+    format!(" ({})", abbreviate(&names, limits::CHECK_NAMES_MAX))
+}
+
+fn status_causes(page: &ServicePage, statuses: &[CodedLine]) -> Vec<CodedCause> {
     let requests = statuses.iter().fold(0, |sum: u64, (line, _)| sum.saturating_add(line.count));
     let mut lines: Vec<&CodedLine> = statuses.iter().filter(|it| it.0.count > 0).collect();
     lines.sort_by_key(|(line, _)| std::cmp::Reverse(line.count));
@@ -162,7 +206,7 @@ fn status_causes(page: &ServicePage, statuses: &[CodedLine]) -> Vec<ProbableCaus
             StatusClass::Refused if *code == Some(Code::LimitReached) => level,
             StatusClass::Refused | StatusClass::ClientError => if_most,
         };
-        Some(status_cause(page, level?, line, *code))
+        Some((status_cause(page, level?, line, *code), *code))
     });
     found.collect()
 }
@@ -175,7 +219,8 @@ fn status_cause(
     code: Option<Code>,
 ) -> ProbableCause {
     let StatusLine { label, text, share, .. } = line;
-    let plain = cause(level, format!("{} of calls get {label}: {text}", text::percent(*share)));
+    let (share, who) = (text::percent(*share), refused_names(page, code));
+    let plain = cause(level, format!("{share} of calls get {label}: {text}{who}"));
     let section = |fields: &[&str]| {
         let mut set = page.policies.iter().filter(|it| it.source.is_some());
         let found = set.find(|it| fields.contains(&it.field.as_str()));
