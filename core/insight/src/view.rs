@@ -48,6 +48,7 @@ pub(crate) use access::{
     ISOLATED, NEEDS_TOKEN, describe_operation, describe_requirements, describe_source,
     describe_token,
 };
+pub(crate) use caller_history::export_fix;
 pub use caller_history::{CallerHistory, RefusedCallers};
 pub use catalog::Catalog;
 pub use changes::changes;

@@ -13,7 +13,7 @@ use rialto_types::view::{self, services::ServiceRow};
 use super::text::{self, endpoint_count};
 use super::{CheckOutcome, CheckedService, Level};
 use crate::limits;
-use crate::view::needs_attention;
+use crate::view::{export_fix, needs_attention};
 
 const SERVICES: &str = "services";
 
@@ -104,11 +104,15 @@ fn stranded(name: &str, status: &ServiceStatus) -> Option<CheckOutcome> {
 /// Endpoints may pass their health checks and still fail their callers.
 fn failing_requests(name: &str, row: &ServiceRow) -> Option<CheckOutcome> {
     let text = format!("{name}: {}", row.failing_requests.as_ref()?);
-    let fix = format!(
-        "`rialto describe service {name}` shows its last changes and injected faults, \
-         `rialto top` its callers"
-    );
+    let fix = causes_fix(name);
     Some(CheckOutcome::new(SERVICES, level_of(row), text).with_cause("requests fail").with_fix(fix))
+}
+
+fn causes_fix(name: &str) -> String {
+    format!(
+        "`rialto describe service {name}` shows the probable causes, \
+         `rialto tap {name} --status error` the calls"
+    )
 }
 
 fn refused_callers(name: &str, row: &ServiceRow) -> Option<CheckOutcome> {
@@ -117,10 +121,9 @@ fn refused_callers(name: &str, row: &ServiceRow) -> Option<CheckOutcome> {
         let minutes = limits::CALLER_CUT_OFF_TIME.as_secs() / 60;
         format!("restore it if they need it; this ends {minutes} minutes after their last call")
     } else {
-        format!(
-            "`rialto describe service {name}` shows its policies, `rialto history` what changed; \
-             if the refusal is intended, stop the caller"
-        )
+        export_fix(row).unwrap_or_else(|| {
+            format!("{}; if the refusal is intended, stop the caller", causes_fix(name))
+        })
     };
     let owner = FindingOwner::Service(name.parse().ok()?);
     let finding = CheckOutcome::new(SERVICES, level_of(row), text).with_fix(fix).with_owner(owner);

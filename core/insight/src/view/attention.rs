@@ -14,6 +14,7 @@ use rialto_types::view::service::FaultLine;
 use rialto_types::view::services::ServiceRow;
 use rialto_types::view::{Level, Ref};
 
+use super::caller_history::export_fix;
 use super::level::{is_connected, needs_attention, urgency};
 use super::services::{descending, service_name};
 use super::{FederationView, LevelHistory, text};
@@ -38,11 +39,18 @@ impl FederationView {
             command: Some("rialto history".into()),
             ..self.service_item(&row, since)
         }));
+        // A service that lost its export comes before its callers, which fail because of it.
+        let is_unreachable = |item: &Attention| {
+            let refused = service_of(&item.subject).and_then(|it| self.stats.refused.get(&it));
+            refused.is_some_and(|it| it.is_unreachable)
+        };
         items.sort_by(|a, b| {
             let urgencies = urgency(b.level).cmp(&urgency(a.level));
             let services = b.services.cmp(&a.services);
             let requests = descending(a.requests_per_second, b.requests_per_second);
-            urgencies.then(services).then(requests).then_with(|| a.subject.cmp(&b.subject))
+            let order = urgencies.then(services);
+            let order = order.then_with(|| is_unreachable(b).cmp(&is_unreachable(a)));
+            order.then(requests).then_with(|| a.subject.cmp(&b.subject))
         });
         // The web UI shows services of unknown health with the cluster that causes it.
         let cause = |item: &Attention| {
@@ -92,6 +100,7 @@ impl FederationView {
             since_ms: since.map(|since| self.age_ms(since)),
             services: 1,
             requests_per_second: row.rates.as_ref().map(|rates| rates.requests_per_second),
+            fix: export_fix(row),
             command: Some(command::describe(&key)),
             ..item(row.level, Ref::service(&service), service.to_string(), row.text.clone())
         }

@@ -11,6 +11,7 @@ use rialto_types::error::Code;
 use rialto_types::id::{ClusterName, ServiceName, SpiffeId, Timestamp};
 use rialto_types::text::abbreviate;
 use rialto_types::traffic::TrafficCounts;
+use rialto_types::view::services::ServiceRow;
 
 use super::catalog::CatalogService;
 use super::{Catalog, text};
@@ -27,6 +28,8 @@ pub struct CallerHistory {
     /// When observation began, or when the memory ends.
     since: Option<Timestamp>,
 }
+
+const CUT_OFF_ENDING: &str = "it any more";
 
 type Caller = (ClusterName, Option<SpiffeId>);
 
@@ -59,6 +62,8 @@ pub struct RefusedCallers {
     /// Whether one is a known workload. Unknown callers share an identity, as do an edge's clients,
     /// so those who are refused may not be those who were served.
     pub(super) has_workload: bool,
+    /// They are refused because no cluster exports it, and no edge calls it instead.
+    pub(super) is_unreachable: bool,
 }
 
 /// One caller's calls to one service in one report, whichever backend and cluster they went to.
@@ -100,9 +105,10 @@ impl CallerHistory {
         self.cursor = cursor;
         self.forget(catalog, now);
         let problems = self.services.iter().filter_map(|(name, callers)| {
-            let problem = refused(callers, now)
+            let service = catalog.services.get(name);
+            let problem = refused(callers, service, now)
                 .or_else(|| lost_identity(callers, self.unknown.get(name)?, now))
-                .or_else(|| cut_off(callers, catalog.services.get(name), now))?;
+                .or_else(|| cut_off(callers, service, now))?;
             Some((name.clone(), problem))
         });
         problems.collect()
@@ -299,7 +305,15 @@ impl CallerRecord {
     }
 }
 
-fn refused(callers: &BTreeMap<Caller, CallerRecord>, now: Timestamp) -> Option<RefusedCallers> {
+fn is_exported(service: &CatalogService) -> bool {
+    service.clusters.values().any(|it| it.exported_by.is_some())
+}
+
+fn refused(
+    callers: &BTreeMap<Caller, CallerRecord>,
+    service: Option<&CatalogService>,
+    now: Timestamp,
+) -> Option<RefusedCallers> {
     let (mut names, mut reasons, mut has_workload) = (Vec::new(), BTreeSet::new(), false);
     for (caller @ (_, identity), record) in callers {
         let Some(code) = record.current_refusal(now) else { continue };
@@ -312,9 +326,16 @@ fn refused(callers: &BTreeMap<Caller, CallerRecord>, now: Timestamp) -> Option<R
         1 => "was served and is",
         _ => "were served and are",
     };
+    let serves_edge = callers.iter().any(|((_, identity), record)| {
+        identity.as_ref().is_some_and(SpiffeId::is_edge_caller)
+            && record.last_served.age(now) < limits::TRAFFIC_WINDOW_DEFAULT
+    });
+    let is_unreachable = reasons.contains(Code::NotExported.title())
+        && !service.is_some_and(is_exported)
+        && !serves_edge;
     let (names, reasons) = (abbreviate(&names, limits::CHECK_NAMES_MAX), Vec::from_iter(reasons));
     let text = format!("{names} {verbs} now refused: {}", reasons.join(", "));
-    Some(RefusedCallers { text, has_workload })
+    Some(RefusedCallers { text, has_workload, is_unreachable })
 }
 
 /// The workloads whose calls seem to go on without their identity. Reports have no addresses, so
@@ -339,7 +360,7 @@ fn lost_identity(
          refused",
         abbreviate(&names, limits::CHECK_NAMES_MAX)
     );
-    Some(RefusedCallers { text, has_workload: false })
+    Some(RefusedCallers { text, has_workload: false, is_unreachable: false })
 }
 
 /// The recent callers of a service that has lost its name. Their lookups fail, so no gateway sees
@@ -350,9 +371,7 @@ fn cut_off(
     now: Timestamp,
 ) -> Option<RefusedCallers> {
     let verb = match service {
-        Some(service) if service.clusters.values().any(|it| it.exported_by.is_some()) => {
-            return None;
-        }
+        Some(service) if is_exported(service) => return None,
         Some(_) => "exports",
         None => "has",
     };
@@ -362,8 +381,28 @@ fn cut_off(
     });
     let names: Vec<String> = recent.map(|(caller, _)| name_of(caller)).collect();
     let listed = abbreviate(&names, limits::CHECK_NAMES_MAX);
-    let text = format!("it recently served {listed}, and no cluster {verb} it any more");
-    (!names.is_empty()).then_some(RefusedCallers { text, has_workload: false })
+    let text = format!("it recently served {listed}, and no cluster {verb} {CUT_OFF_ENDING}");
+    (!names.is_empty()).then_some(RefusedCallers {
+        text,
+        has_workload: false,
+        is_unreachable: false,
+    })
+}
+
+/// What to do if a service's callers are refused or cut off because it has lost its last export.
+pub(crate) fn export_fix(row: &ServiceRow) -> Option<String> {
+    // A row has the reason only as the text of `refused` or `cut_off`. A policy may refuse an edge.
+    let text = row.refused_callers.as_ref()?;
+    let is_reason = text.contains(Code::NotExported.title()) || text.ends_with(CUT_OFF_ENDING);
+    if !is_reason || row.clusters.is_empty() || row.clusters.iter().any(|it| it.exported) {
+        return None;
+    }
+    let clusters: Vec<String> = row.clusters.iter().map(|it| it.name.to_string()).collect();
+    Some(format!(
+        "export it in {}, with a ServiceExport or with `export: true` in a fleet's registry file; \
+         `rialto history --all` shows when the export ended",
+        abbreviate(&clusters, limits::CHECK_NAMES_MAX)
+    ))
 }
 
 fn name_of((cluster, identity): &Caller) -> String {

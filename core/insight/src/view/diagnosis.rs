@@ -14,6 +14,7 @@ use rialto_types::view::service::{BackendView, ServicePage};
 use rialto_types::view::services::ServiceInClusterCell;
 use rialto_types::view::{Level, Ref};
 
+use super::caller_history::export_fix;
 use super::level::{CallCounts, needs_attention};
 use super::route_settings::TIMEOUT;
 use super::statuses::CodedLine;
@@ -255,7 +256,8 @@ fn status_cause(
             let detail = timeouts.take(2).reduce(|all, next| format!("{all}; {next}"));
             (detail, None, Some(ServiceTopic::Routing))
         }
-        Some(Code::RouteWithoutBackend | Code::RouteUnmatched | Code::NotExported) => {
+        Some(Code::NotExported) => (export_fix(&page.row), None, Some(ServiceTopic::Routing)),
+        Some(Code::RouteWithoutBackend | Code::RouteUnmatched) => {
             (None, None, Some(ServiceTopic::Routing))
         }
         Some(Code::NoHealthyEndpoint | Code::UpstreamFailed) => {

@@ -162,7 +162,7 @@ pub(super) fn service_level(
 /// Refused callers make a service fail only if it admits nobody else either.
 pub(super) fn refusal_level(refused: &RefusedCallers, rates: Option<&Rates>) -> (Level, String) {
     let admits_nobody = rates.is_some_and(|rates| rates.requests == rates.refused);
-    let is_failing = refused.has_workload && admits_nobody;
+    let is_failing = refused.has_workload && (admits_nobody || refused.is_unreachable);
     (if is_failing { Level::Failing } else { Level::Degraded }, refused.text.clone())
 }
 

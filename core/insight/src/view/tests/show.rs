@@ -51,7 +51,8 @@ impl ViewFixture {
             ["calls", seconds, ref flows @ ..] => {
                 self.metrics = self.reports.add(&mut self.session, seconds, flows);
             }
-            ["health"] => return self.health(),
+            ["health"] => return self.health(false),
+            ["health", "fixes"] => return self.health(true),
             ["calm"] => self.metrics = ViewMetrics::default(),
             ["finds", cluster, level, ref rest @ ..] => {
                 self.add_finding(cluster, level, &rest.join(" "))
@@ -91,7 +92,7 @@ impl ViewFixture {
     }
 
     /// The headline and attention items, and what `rialto check` says at the same moment.
-    fn health(&self) -> String {
+    fn health(&self, with_fixes: bool) -> String {
         let (view, state) = (self.federation_view(), &self.session.state);
         let mut overview = view.overview(state, &self.since, &Default::default()).expect("a view");
         view::add_checks(&mut overview, check_workloads(state, &view, self.session.now), 100);
@@ -100,7 +101,7 @@ impl ViewFixture {
             text += &format!("- {} {}: {}\n", item.level.as_str(), item.title, item.detail);
             text.extend(item.why.iter().map(|why| format!("    why: {why}\n")));
         }
-        overview.checks.iter_mut().for_each(|check| check.fix = None);
+        overview.checks.iter_mut().filter(|_| !with_fixes).for_each(|check| check.fix = None);
         text + &render(&overview.checks, |_, text| text.to_owned()).replace("\n\n", "\n")
     }
 
