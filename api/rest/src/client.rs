@@ -392,6 +392,15 @@ impl RestClient {
         self.read("/api/v1/views/overview", &[]).await
     }
 
+    /// The fields of a service's page in the web UI that `T` has.
+    pub async fn service_page<T: DeserializeOwned>(
+        &self,
+        service: &ServiceName,
+    ) -> ClientResult<T> {
+        let (namespace, name) = (&service.namespace, &service.name);
+        self.read(&format!("/api/v1/views/namespaces/{namespace}/services/{name}"), &[]).await
+    }
+
     /// A one-use code to sign a browser in with.
     pub async fn create_sign_in_code(&self) -> ClientResult<SignInCode> {
         self.write(Method::POST, "/api/v1/session/codes", NO_BODY, &WriteOptions::default()).await

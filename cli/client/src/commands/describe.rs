@@ -28,6 +28,7 @@ use crate::print::{self, OutputFormat, Printer, Style, TextTable};
 
 mod api;
 mod capacity;
+mod causes;
 mod grants;
 mod in_force;
 mod requests;
@@ -70,6 +71,8 @@ struct ObjectDetails {
     failing: BTreeMap<ResourceName, String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     health: Option<requests::Health>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    causes: Vec<causes::Cause>,
     /// The service's request statistics for the last 30 seconds.
     #[serde(skip_serializing_if = "Option::is_none")]
     requests: Option<requests::RequestSummary>,
@@ -127,6 +130,7 @@ pub(super) async fn run(arguments: Arguments) -> Result<Exit, CliError> {
         unreadable,
         failing,
         health: row.as_ref().map(requests::Health::of),
+        causes: causes::fetch(&client, &key).await,
         requests: row.and_then(requests::RequestSummary::of),
         links,
         capacity,
@@ -184,6 +188,7 @@ fn render(key: &Key, described: &ObjectDetails, style: Style) -> Result<String, 
         unreadable,
         failing,
         health,
+        causes,
         requests,
         links,
         capacity,
@@ -199,6 +204,7 @@ fn render(key: &Key, described: &ObjectDetails, style: Style) -> Result<String, 
             text.extend(health.iter().map(requests::Health::render));
             text.push_str(&render_service(object, style));
             text.push_str(&render_failing(failing, style));
+            text.push_str(&causes::render(causes, style));
             text.extend(requests.iter().map(|requests| requests.render(style)));
             text.push_str(&capacity::render(capacity, style));
             text.push_str(&render_related(related, unreadable, style));
