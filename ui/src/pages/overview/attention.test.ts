@@ -49,6 +49,8 @@ test('a change is named only if it can be the reason', () => {
     changeBefore({ ...about, lastChange, sinceMs }) === lastChange;
   const service = item('Service', 'reviews', 'degraded');
   expect(of(service, 90_000)).toBe(true);
+  expect(of(service, 40_000)).toBe(true);
+  expect(of(service, 27_000), 'over a minute before').toBe(false);
   expect(of(service, 110_000), 'made afterwards').toBe(false);
   expect(of({ ...service, lastChange }, null), 'nobody saw it begin').toBe(false);
   expect(changeBefore({ ...service, lastChange: { ...lastChange, ageMs: 9e6 }, sinceMs: 1 })).toBe(

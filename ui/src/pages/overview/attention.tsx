@@ -16,8 +16,11 @@ import { Prose } from '../../components/prose';
 
 const SHOWN = 6;
 const UNKNOWN_SHOWN = 12;
-/** A change counts as a possible cause if the problem began within this time after it. */
-const EFFECT_MS = 120_000;
+/**
+ * A change counts as a possible cause if the problem began within this time after it. A service's
+ * page uses the same time, `VIEW_SUSPECT_CHANGE_TIME`.
+ */
+const EFFECT_MS = 60_000;
 
 interface Cause {
   item: Attention;
