@@ -136,7 +136,7 @@ fn check_cluster(status: &FederationStatus, cluster: &ClusterSummary) -> CheckOu
     }
     if cluster.drained {
         return finding(Level::Warning)
-            .with_fix(format!("it is drained; `rialto undrain {name}` brings its traffic back"));
+            .with_fix(format!("`rialto undrain {name}` brings its traffic back"));
     }
     finding(Level::Good)
 }

@@ -106,7 +106,7 @@ fn findings_are_grouped_with_code_and_fix() {
               fix: run three or five
         clusters
           ✓ east: agent connected, 2/2 gateways connected
-          ✕ vms: agent unreachable for 2m14s, 0/1 gateways connected  RIA1006
+          ✕ vms: drained, agent unreachable for 2m14s, 0/1 gateways connected  RIA1006
               fix: is `rialto agent` of vms running, and can it reach the control plane? calls continue if its gateways still reach the other clusters
         gateways and DNS proxies
           ✕ vms gateway gw-1  at 1.40, Silent, last seen 2m14s ago

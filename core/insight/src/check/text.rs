@@ -108,7 +108,8 @@ pub(super) fn describe_cluster(status: &FederationStatus, cluster: &ClusterSumma
         1 if cluster.gateways_live == 1 => "1/1 gateways connected, no redundancy".to_string(),
         _ => format!("{} gateways connected", format_gateways(status, cluster)),
     };
-    format!("{}: {agent}, {gateways}", cluster.name)
+    let drained = if cluster.drained { "drained, " } else { "" };
+    format!("{}: {drained}{agent}, {gateways}", cluster.name)
 }
 
 /// Formats live and total gateways as `2/3`, or as `?/3` while the live count is unknown.
