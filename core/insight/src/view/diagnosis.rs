@@ -283,17 +283,22 @@ fn latency_cause(page: &ServicePage) -> Option<ProbableCause> {
     }
     let slow = |rates: &Option<Rates>| rates.as_ref()?.p95_ms.filter(|ms| *ms >= now / 2.0);
     let fault = page.faults.first().map(|it| (it.text.clone(), it.policy.clone()));
-    let dependency = page.dependencies.iter().find_map(|it| {
-        let text = format!("its calls to {} take {:.0} ms", it.service, slow(&it.rates)?);
-        Some((text, Ref::service(&it.service)))
+    let dependencies = page.dependencies.iter().filter_map(|it| {
+        let ms = slow(&it.rates)?;
+        let text = format!("its calls to {} take {ms:.0} ms", it.service);
+        Some((ms, (text, Ref::service(&it.service))))
     });
-    let flow = page.traffic.flows.iter().find_map(|it| {
+    let flows = page.traffic.flows.iter().filter_map(|it| {
         let (to, ms) = (it.to.as_ref()?, slow(&it.rates)?);
-        Some((format!("calls from {} to {to} take {ms:.0} ms", it.from), Ref::cluster(to)))
+        Some((ms, (format!("calls from {} to {to} take {ms:.0} ms", it.from), Ref::cluster(to))))
     });
-    let (detail, subject) = fault.or(dependency).or(flow).unzip();
+    let (detail, subject) = fault.or(slowest(dependencies)).or(slowest(flows)).unzip();
     let text = format!("latency p95 rose from {before:.0} ms to {now:.0} ms");
     Some(ProbableCause { detail, subject, ..cause(Level::Degraded, text) })
+}
+
+fn slowest<T>(timed: impl Iterator<Item = (f64, T)>) -> Option<T> {
+    timed.max_by(|a, b| a.0.total_cmp(&b.0)).map(|(_, item)| item)
 }
 
 fn cause(level: Level, text: String) -> ProbableCause {

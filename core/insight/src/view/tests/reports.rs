@@ -19,8 +19,8 @@ pub(super) struct ReportFixture {
 }
 
 impl ReportFixture {
-    /// `calls SECONDS [ACCOUNT|- SERVICE[,BACKEND] COUNT served|failed|CODE|STATUS[/CODE][@MS]]`: a
-    /// report, that much later. Without a status, it is that of an earlier release's gateway.
+    /// `calls SECONDS [ACCOUNT|- SERVICE[,BACKEND][>CLUSTER] COUNT OUTCOME]`: a report, that much
+    /// later. An outcome is `STATUS[/CODE][@MS]`, or `served|failed|CODE` from an earlier release.
     #[expect(clippy::disallowed_methods, reason = "a starting point; only differences count")]
     pub(super) fn add(
         &mut self,
@@ -50,12 +50,13 @@ fn record(words: &[&str]) -> TrafficRecord {
     let (requests, code) = (count.parse().expect("a count"), Code::from_text(outcome));
     let kind = if account == "edge" { "gateway" } else { "sa" };
     let caller = format!("spiffe://east.rialto/ns/books/{kind}/{account}");
+    let (service, cluster) = service.split_once('>').unwrap_or((service, "east"));
     let (service, backend) =
         service.split_once(',').map_or((service, None), |it| (it.0, Some(it.1)));
     let key = TrafficKey {
         service: service.parse().expect("a service"),
         backend: backend.map(|name| name.parse().expect("a backend")),
-        cluster: code.is_none().then(|| "east".parse().expect("a name")),
+        cluster: code.is_none().then(|| cluster.parse().expect("a name")),
         caller: (account != "-").then(|| caller.parse().expect("an identity")),
     };
     if let Some(counts) = with_status(requests, outcome) {
