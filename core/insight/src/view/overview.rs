@@ -166,7 +166,10 @@ impl FederationView {
                 _ => format!("All {all} healthy in {clusters}"),
             });
         } else {
-            parts.push(format!("{} of {all}", unhealthy.join(", ")));
+            // The counts beside the headline include the idle services.
+            let idle = (services.idle > 0).then(|| text::with_commas(services.idle as usize));
+            let idle = idle.map(|count| format!(" ({count} more idle)")).unwrap_or_default();
+            parts.push(format!("{} of {all}{idle}", unhealthy.join(", ")));
         }
         parts.extend(self.clusters_headline());
         parts.extend(self.members_headline());
