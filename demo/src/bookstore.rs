@@ -55,6 +55,9 @@ pub(crate) struct Arguments {
     service: BookstoreService,
     #[arg(long)]
     listen: SocketAddr,
+    /// A second TCP address, whose connections are not drained
+    #[arg(long)]
+    also_listen: Option<SocketAddr>,
     #[arg(long, default_value = "v1")]
     version: String,
     #[arg(long)]
@@ -86,6 +89,11 @@ pub(crate) async fn run(arguments: Arguments) -> Result<()> {
     let datagrams = UdpSocket::bind(listen)
         .await
         .with_context(|| format!("could not listen for UDP on {listen}"))?;
+    if let Some(second) = arguments.also_listen {
+        let bound = TcpListener::bind(second).await;
+        let bound = bound.with_context(|| format!("could not listen on {second}"))?;
+        tokio::spawn(serve(bound, arguments.clone(), std::future::pending::<()>()));
+    }
     let args = arguments.clone();
     tokio::spawn(messages::serve_datagrams(datagrams, move |caller| {
         instance_info(&args, caller).to_string()

@@ -9,7 +9,8 @@ use anyhow::{Context as _, Result};
 use serde_json::{Value, json};
 
 use super::plan::{
-    AddressPlan, App, BOOKSTORE_PORT, BRIDGE_HOSTS, DemoSite, FLEET, Network, Workload, workloads,
+    AddressPlan, App, BILLING_PORT, BOOKSTORE_PORT, BRIDGE_HOSTS, DemoSite, FLEET, Network,
+    Workload, workloads,
 };
 
 pub(crate) const NAMESPACE: &str = "books";
@@ -223,6 +224,9 @@ fn ports_of(service: &str) -> Vec<Value> {
     match service {
         GRPC_SERVICE => vec![port("grpc")],
         DATAGRAM_SERVICE => vec![port("http"), port("udp")],
+        BILLING_SERVICE => vec![json!({
+            "name": "http", "port": BOOKSTORE_PORT, "targetPort": BILLING_PORT, "protocol": "http",
+        })],
         _ => vec![port("http")],
     }
 }
@@ -236,7 +240,7 @@ pub(crate) const PRIVATE_SERVICE: &str = "ledger";
 /// Served by the same processes as `details`, by gRPC.
 pub(crate) const GRPC_SERVICE: &str = "stock";
 
-/// The second team's service, served by the same processes as `productpage`.
+/// The second team's service, served by the same processes as `productpage`, on another port.
 const BILLING_SERVICE: &str = "invoices";
 
 fn services_of(app: App) -> Vec<String> {

@@ -23,7 +23,7 @@ use super::fleet::{self, HOST_SERVICE};
 use super::load::report::LoadReport;
 use super::namespaces::{HUB, Namespaces};
 use super::plan::{
-    AddressPlan, App, BOOKSTORE_PORT, BRIDGE_HOSTS, DemoSite, FLEET, HOST, Network,
+    AddressPlan, App, BILLING_PORT, BOOKSTORE_PORT, BRIDGE_HOSTS, DemoSite, FLEET, HOST, Network,
     NetworkLocation, SECOND_MACHINE, WORKLOADS, Workload, link_hosts,
 };
 use super::process::{ProcessSpec, ReadinessProbe, Supervisor};
@@ -349,6 +349,10 @@ fn app_spec(workload: &Workload, plan: AddressPlan) -> Option<ProcessSpec> {
     let mut arguments = vec!["demo", "app", account(workload), "--listen", &listen_text];
     arguments.extend(["--version", version, "--cluster", workload.site.name()]);
     arguments.extend(["--instance", workload.name]);
+    let billing = SocketAddr::from((address, BILLING_PORT)).to_string();
+    if workload.app == App::ProductPage {
+        arguments.extend(["--also-listen", billing.as_str()]);
+    }
     if plan.network == Network::Loopback {
         arguments.extend(["--source", &source, "--resolver", &resolver]);
     }

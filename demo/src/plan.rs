@@ -174,6 +174,8 @@ pub(crate) const MACHINES: [Guest; 2] = [SECOND_MACHINE, HOST];
 
 /// The port of the bookstore's servers and services.
 pub(crate) const BOOKSTORE_PORT: u16 = 9080;
+/// Where `productpage` serves the second team's service, because workspaces must share no endpoint.
+pub(crate) const BILLING_PORT: u16 = 9081;
 /// Not the default port, which Debian's package binds on every address.
 const PROMETHEUS_PORT: u16 = 7690;
 /// The UDP port on which gateways accept tunnels from other clusters.

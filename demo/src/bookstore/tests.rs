@@ -6,6 +6,7 @@ fn arguments(service: BookstoreService, version: &str) -> Arguments {
     let url = Url { host: "127.0.0.1".to_owned(), port: 1, path: "/".to_owned() };
     Arguments {
         service,
+        also_listen: None,
         listen: SocketAddr::from(([127, 0, 0, 1], 0)),
         version: version.to_owned(),
         cluster: "east".to_owned(),
