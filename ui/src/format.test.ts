@@ -69,7 +69,7 @@ test('a caller is shown as namespace/account', () => {
   expect(callerName('spiffe://east.rialto/rialto/gateway/gw-1')).toBe(
     'spiffe://east.rialto/rialto/gateway/gw-1',
   );
-  expect(callerName(null)).toBe('no identity');
+  expect(callerName(null)).toBe('unknown caller');
 });
 
 test('errors among few requests are a count, not a percentage', () => {

@@ -80,7 +80,7 @@ export function age(ms: number): string {
 
 /** Shortens a workload's SPIFFE ID to `NAMESPACE/ACCOUNT`. */
 export function callerName(identity: string | null | undefined): string {
-  if (identity == null) return 'no identity';
+  if (identity == null) return 'unknown caller';
   const [, namespace, account] = /\/ns\/([^/]+)\/sa\/([^/]+)$/.exec(identity) ?? [];
   return namespace === undefined ? identity : `${namespace}/${account}`;
 }

@@ -77,7 +77,7 @@ const COLUMNS: Column<TapState['calls'][number]>[] = [
     name: 'From',
     cell: ({ caller, callerCluster, callerAddress }) => (
       <div>
-        <div className="wrap">{callerName(caller?.replace('/gateway/', '/sa/'))}</div>
+        <div className="nowrap">{callerName(caller?.replace('/gateway/', '/sa/'))}</div>
         <div className="small dim">{[callerCluster, callerAddress].filter(Boolean).join(', ')}</div>
       </div>
     ),

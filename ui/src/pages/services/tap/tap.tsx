@@ -99,7 +99,8 @@ function TapView({ service }: { service: string }) {
         <NativeSelect label="Status" data={STATUSES} {...field('status')} />
         <TextInput
           label="Caller"
-          placeholder="cluster or namespace/name"
+          placeholder="cluster or ns/name"
+          title="A cluster, or a workload as namespace/name"
           spellCheck={false}
           {...field('from')}
         />
