@@ -11,6 +11,7 @@ use rialto_types::error::Code;
 use rialto_types::id::{ClusterName, ServiceName, SpiffeId, Timestamp};
 use rialto_types::text::abbreviate;
 use rialto_types::traffic::TrafficCounts;
+use rialto_types::view::services::ServiceRow;
 
 use super::catalog::CatalogService;
 use super::{Catalog, text};
@@ -22,15 +23,21 @@ use crate::past_callers::{PastCaller, PastCallers};
 pub struct CallerHistory {
     cursor: WindowCursor,
     services: BTreeMap<ServiceName, BTreeMap<Caller, CallerRecord>>,
+    /// Recent denials of callers without an identity, whether or not any was ever served.
+    unknown: BTreeMap<ServiceName, BTreeMap<ClusterName, UnknownDenials>>,
     /// When observation began, or when the memory ends.
     since: Option<Timestamp>,
 }
+
+const CUT_OFF_ENDING: &str = "it any more";
 
 type Caller = (ClusterName, Option<SpiffeId>);
 
 #[derive(Debug, Clone, Default)]
 struct CallerRecord {
     last_served: Timestamp,
+    /// The time between the last two reports in which it was served.
+    last_pause: Duration,
     /// The other services that its calls were routed to, the most recent last.
     backends: Vec<ServiceName>,
     /// The end of the last report in which most of its calls were admitted.
@@ -40,6 +47,14 @@ struct CallerRecord {
     last_refusal: Option<(Timestamp, Code)>,
 }
 
+/// A series of denials of one cluster's unknown callers.
+#[derive(Debug, Clone, Copy)]
+struct UnknownDenials {
+    first: Timestamp,
+    last: Timestamp,
+    count: u64,
+}
+
 /// The callers that one service has served, and that are now refused.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RefusedCallers {
@@ -47,6 +62,8 @@ pub struct RefusedCallers {
     /// Whether one is a known workload. Unknown callers share an identity, as do an edge's clients,
     /// so those who are refused may not be those who were served.
     pub(super) has_workload: bool,
+    /// They are refused because no cluster exports it, and no edge calls it instead.
+    pub(super) is_unreachable: bool,
 }
 
 /// One caller's calls to one service in one report, whichever backend and cluster they went to.
@@ -88,8 +105,10 @@ impl CallerHistory {
         self.cursor = cursor;
         self.forget(catalog, now);
         let problems = self.services.iter().filter_map(|(name, callers)| {
-            let problem = refused(callers, now)
-                .or_else(|| cut_off(callers, catalog.services.get(name), now))?;
+            let service = catalog.services.get(name);
+            let problem = refused(callers, service, now)
+                .or_else(|| lost_identity(callers, self.unknown.get(name)?, now))
+                .or_else(|| cut_off(callers, service, now))?;
             Some((name.clone(), problem))
         });
         problems.collect()
@@ -137,6 +156,11 @@ impl CallerHistory {
 
     fn record(&mut self, report: BTreeMap<(ServiceName, Caller), ReportedCalls>, end: Timestamp) {
         for ((service, caller), calls) in report {
+            if caller.1.is_none() && calls.code == Some(Code::AccessDenied) {
+                let clusters = self.unknown.entry(service.clone()).or_default();
+                let denials = clusters.entry(caller.0.clone()).or_insert(UnknownDenials::at(end));
+                denials.add(calls.refused, end);
+            }
             let callers = self.services.entry(service).or_default();
             if calls.served > 0 || callers.contains_key(&caller) {
                 callers.entry(caller).or_default().add(&calls, end);
@@ -168,6 +192,10 @@ impl CallerHistory {
             self.services.entry(service).or_default().remove(&caller);
         }
         self.services.retain(|_, callers| !callers.is_empty());
+        self.unknown.retain(|_, clusters| {
+            clusters.retain(|_, it| it.last.age(now) < limits::CALLER_DENIALS_MEMORY);
+            !clusters.is_empty()
+        });
     }
 }
 
@@ -210,10 +238,39 @@ fn is_callers_fault(code: Code) -> bool {
     )
 }
 
+impl UnknownDenials {
+    fn at(time: Timestamp) -> Self {
+        Self { first: time, last: time, count: 0 }
+    }
+
+    fn add(&mut self, count: u64, end: Timestamp) {
+        if self.last.age(end) >= limits::CALLER_DENIALS_MEMORY {
+            *self = Self::at(end);
+        }
+        (self.first, self.last) = (self.first.min(end), self.last.max(end));
+        self.count = self.count.saturating_add(count);
+    }
+
+    /// Whether the denials began when the caller's calls ended, and have gone on without it since.
+    fn replace(&self, caller: &CallerRecord, now: Timestamp) -> bool {
+        let last_call = caller.last_served.max(caller.last_admitted);
+        let usual_pause = caller.last_pause.saturating_mul(limits::CALLER_QUIET_PAUSES);
+        self.count >= limits::CALLER_REFUSALS_MIN
+            && self.last.age(now) < limits::TRAFFIC_WINDOW_DEFAULT
+            && caller.last_served.age(now) < limits::CALLER_SERVED_TIME
+            && caller.last_served.age(self.first) <= limits::CALLER_HANDOVER_TIME
+            && self.first.age(last_call) <= limits::CALLER_HANDOVER_OVERLAP
+            && last_call.age(self.last) >= usual_pause.max(limits::CALLER_QUIET_TIME)
+    }
+}
+
 impl CallerRecord {
     /// The reports of different gateways come in any order.
     fn add(&mut self, calls: &ReportedCalls, end: Timestamp) {
         if calls.served > 0 {
+            if self.last_served != Timestamp::default() && end > self.last_served {
+                self.last_pause = self.last_served.age(end);
+            }
             self.last_served = self.last_served.max(end);
             self.add_backends(&calls.backends);
         }
@@ -248,7 +305,15 @@ impl CallerRecord {
     }
 }
 
-fn refused(callers: &BTreeMap<Caller, CallerRecord>, now: Timestamp) -> Option<RefusedCallers> {
+fn is_exported(service: &CatalogService) -> bool {
+    service.clusters.values().any(|it| it.exported_by.is_some())
+}
+
+fn refused(
+    callers: &BTreeMap<Caller, CallerRecord>,
+    service: Option<&CatalogService>,
+    now: Timestamp,
+) -> Option<RefusedCallers> {
     let (mut names, mut reasons, mut has_workload) = (Vec::new(), BTreeSet::new(), false);
     for (caller @ (_, identity), record) in callers {
         let Some(code) = record.current_refusal(now) else { continue };
@@ -261,9 +326,41 @@ fn refused(callers: &BTreeMap<Caller, CallerRecord>, now: Timestamp) -> Option<R
         1 => "was served and is",
         _ => "were served and are",
     };
+    let serves_edge = callers.iter().any(|((_, identity), record)| {
+        identity.as_ref().is_some_and(SpiffeId::is_edge_caller)
+            && record.last_served.age(now) < limits::TRAFFIC_WINDOW_DEFAULT
+    });
+    let is_unreachable = reasons.contains(Code::NotExported.title())
+        && !service.is_some_and(is_exported)
+        && !serves_edge;
     let (names, reasons) = (abbreviate(&names, limits::CHECK_NAMES_MAX), Vec::from_iter(reasons));
     let text = format!("{names} {verbs} now refused: {}", reasons.join(", "));
-    Some(RefusedCallers { text, has_workload })
+    Some(RefusedCallers { text, has_workload, is_unreachable })
+}
+
+/// The workloads whose calls seem to go on without their identity. Reports have no addresses, so
+/// only the timing connects the two.
+fn lost_identity(
+    callers: &BTreeMap<Caller, CallerRecord>,
+    unknown: &BTreeMap<ClusterName, UnknownDenials>,
+    now: Timestamp,
+) -> Option<RefusedCallers> {
+    let lost = callers.iter().filter(|((cluster, identity), record)| {
+        identity.as_ref().is_some_and(|it| it.as_workload().is_some())
+            && unknown.get(cluster).is_some_and(|denials| denials.replace(record, now))
+    });
+    let names: Vec<String> = lost.map(|(caller, _)| name_of(caller)).collect();
+    let (whose, were) = match names.len() {
+        0 => return None,
+        1 => ("its", "it was"),
+        _ => ("their", "they were"),
+    };
+    let text = format!(
+        "{} may have lost {whose} identity: {were} served until unknown callers there began to be \
+         refused",
+        abbreviate(&names, limits::CHECK_NAMES_MAX)
+    );
+    Some(RefusedCallers { text, has_workload: false, is_unreachable: false })
 }
 
 /// The recent callers of a service that has lost its name. Their lookups fail, so no gateway sees
@@ -274,9 +371,7 @@ fn cut_off(
     now: Timestamp,
 ) -> Option<RefusedCallers> {
     let verb = match service {
-        Some(service) if service.clusters.values().any(|it| it.exported_by.is_some()) => {
-            return None;
-        }
+        Some(service) if is_exported(service) => return None,
         Some(_) => "exports",
         None => "has",
     };
@@ -286,8 +381,28 @@ fn cut_off(
     });
     let names: Vec<String> = recent.map(|(caller, _)| name_of(caller)).collect();
     let listed = abbreviate(&names, limits::CHECK_NAMES_MAX);
-    let text = format!("it recently served {listed}, and no cluster {verb} it any more");
-    (!names.is_empty()).then_some(RefusedCallers { text, has_workload: false })
+    let text = format!("it recently served {listed}, and no cluster {verb} {CUT_OFF_ENDING}");
+    (!names.is_empty()).then_some(RefusedCallers {
+        text,
+        has_workload: false,
+        is_unreachable: false,
+    })
+}
+
+/// What to do if a service's callers are refused or cut off because it has lost its last export.
+pub(crate) fn export_fix(row: &ServiceRow) -> Option<String> {
+    // A row has the reason only as the text of `refused` or `cut_off`. A policy may refuse an edge.
+    let text = row.refused_callers.as_ref()?;
+    let is_reason = text.contains(Code::NotExported.title()) || text.ends_with(CUT_OFF_ENDING);
+    if !is_reason || row.clusters.is_empty() || row.clusters.iter().any(|it| it.exported) {
+        return None;
+    }
+    let clusters: Vec<String> = row.clusters.iter().map(|it| it.name.to_string()).collect();
+    Some(format!(
+        "export it in {}, with a ServiceExport or with `export: true` in a fleet's registry file; \
+         `rialto history --all` shows when the export ended",
+        abbreviate(&clusters, limits::CHECK_NAMES_MAX)
+    ))
 }
 
 fn name_of((cluster, identity): &Caller) -> String {
