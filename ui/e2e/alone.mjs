@@ -271,7 +271,7 @@ const checks = [
       await on.locator('[data-item="west/tools/mailer"]').waitFor({ state: 'detached' });
       await on.keyboard.press('ArrowLeft');
       await focusIs('east/books/reviews');
-      await on.locator('.map-lines path[data-remote=true][data-strong=true]').waitFor();
+      await on.locator('.map-lines[data-kind=strong] path[data-remote=true]').waitFor();
       await on.keyboard.press('Escape');
       await on.waitForURL(/\?namespace=books$/);
       await on.locator('[data-item="west/books/storefront"]').waitFor();

@@ -34,8 +34,10 @@ export function bytesPerSecond(value: number): string {
   return si(Math.round(value), 'B/s');
 }
 
+const DIGITS = new Intl.NumberFormat('en-US');
+
 export function count(value: number): string {
-  return value.toLocaleString('en-US').replaceAll(',', '\u2009');
+  return DIGITS.format(value).replaceAll(',', '\u2009');
 }
 
 /** Formats a fraction as a percentage. A non-zero value never shows as `0 %`. */

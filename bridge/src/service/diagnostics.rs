@@ -84,8 +84,7 @@ impl StatusApi for DiagnosticsService {
         let visible = || visibility.namespaces().cloned();
         let namespaces = query.namespace.map(|it| BTreeSet::from([it])).or_else(visible);
         let request = EndpointsRequest { namespaces, name: query.name };
-        let clusters: Vec<ClusterName> =
-            visibility.state().clusters().map(|it| it.name.clone()).collect();
+        let clusters = inventory::clusters_to_ask(&visibility.state(), &request);
         let mut list = EndpointList { items: Vec::new(), warnings };
         for batch in clusters.chunks(limits::ENDPOINT_REQUESTS_MAX) {
             let mut requests = Vec::new();

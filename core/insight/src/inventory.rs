@@ -1,13 +1,14 @@
 //! The lists of Gateways, certificates and endpoints that a user may see.
 
 use rialto_control::liveness::LivenessReport;
+use rialto_control::state::State;
 use rialto_types::error::Problem;
 use rialto_types::finding::{ABOUT_EDGE_OBJECTS, ABOUT_EDGE_ROUTES, Finding};
-use rialto_types::id::{ClusterName, Timestamp};
+use rialto_types::id::{ClusterName, ServiceName, Timestamp};
 use rialto_types::inventory::{
     CertificateKind, CertificateList, CertificateListItem, CertificateStatus, CertificateSummary,
-    ClusterInventory, EdgeStatus, EndpointList, EndpointStatus, GatewayList, GatewayListItem,
-    GatewaySummary,
+    ClusterInventory, EdgeStatus, EndpointList, EndpointStatus, EndpointsRequest, GatewayList,
+    GatewayListItem, GatewaySummary,
 };
 use rialto_types::resource::cluster::{ContactState, bridge_trust_domain, trust_domain};
 use rialto_types::validity::Validity;
@@ -100,6 +101,20 @@ pub fn certificates(
     }
     list.items.sort_by_key(|it| (it.certificate.kind, it.certificate.not_after));
     list
+}
+
+/// The clusters that have the one service that is asked for, or else all.
+pub fn clusters_to_ask(state: &State, request: &EndpointsRequest) -> Vec<ClusterName> {
+    let namespaces = request.namespaces.as_ref().filter(|it| it.len() == 1);
+    if let Some((namespace, name)) = namespaces.and_then(|it| it.first()).zip(request.name.as_ref())
+    {
+        let service = ServiceName::new(namespace.clone(), name.clone());
+        let (holders, _) = state.clusters_and_definition(&service);
+        if !holders.is_empty() {
+            return holders.into_keys().cloned().collect();
+        }
+    }
+    state.clusters().map(|it| it.name.clone()).collect()
 }
 
 /// Adds the response of a cluster's gateway, if one responded, to `list`.

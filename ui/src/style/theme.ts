@@ -8,7 +8,6 @@ import {
   Modal,
   NativeSelect,
   PasswordInput,
-  SegmentedControl,
   TextInput,
   Textarea,
   createTheme,
@@ -47,9 +46,6 @@ export const theme = createTheme({
     PasswordInput: PasswordInput.extend({ defaultProps: { size: 'sm' } }),
     Textarea: Textarea.extend({ defaultProps: { size: 'sm' } }),
     NativeSelect: NativeSelect.extend({ defaultProps: { size: 'sm' } }),
-    SegmentedControl: SegmentedControl.extend({
-      defaultProps: { size: 'xs', withItemsBorders: false },
-    }),
     Modal: Modal.extend({
       styles: { title: { fontSize: 17, fontWeight: 650 } },
       defaultProps: {

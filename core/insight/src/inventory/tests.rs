@@ -34,3 +34,18 @@ fn a_full_inventory_keeps_the_certificates_of_listeners() {
     assert!(kept.is_truncated && kept.certificates.len() < 1_000);
     assert_eq!(kept.certificates.last().map(|it| it.kind), Some(CertificateKind::Listener));
 }
+
+#[test]
+fn only_the_clusters_of_a_named_service_are_asked_for_endpoints() {
+    let mut session = rialto_control::testing::session::StateFixture::default();
+    for line in ["bootstrap 1 demo", "put Cluster east {}", "put Cluster west {}"] {
+        session.run(line);
+    }
+    session.run("report west 1.1 service books/web http:80 exported");
+    let asked = |name: &str| {
+        let namespaces = Some(["books".parse().expect("a name")].into());
+        let request = EndpointsRequest { namespaces, name: name.parse().ok() };
+        clusters_to_ask(&session.state, &request).len()
+    };
+    assert_eq!([asked("web"), asked("unknown"), asked("")], [1, 2, 2]);
+}

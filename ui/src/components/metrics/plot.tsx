@@ -83,57 +83,60 @@ export default function Plot({
       const overlaps = !isStacked && latest.current.lines.filter((it) => !it.isDashed).length > 1;
       return isDashed || overlaps ? undefined : `color-mix(in srgb, ${mix})`;
     };
-    const made = new uPlot(
-      {
-        width: Math.max(80, element.clientWidth),
-        height: CHART_HEIGHT,
-        legend: { show: false },
-        padding: [12, CHART_RIGHT, 0, 0],
-        cursor: { show: false },
-        scales: { y: { range: (_, __, max) => [0, Math.max(max * 1.12, 0.1)] } },
-        axes: [
-          {
-            stroke: text,
-            grid: { show: false },
-            ticks: { show: false },
-            font,
-            size: 24,
-            space: 56,
-            incrs: TIME_STEPS_S,
-            values: (_, ticks, _axis, _space, step) => timeLabels(ticks, step),
-          },
-          {
-            stroke: text,
-            grid,
-            ticks: { show: false },
-            font,
-            size: CHART_LEFT,
-            space: 34,
-            values: (_, ticks) => ticks.map((tick) => format(tick)),
-          },
-        ],
-        series: [
-          {},
-          ...latest.current.lines.map((line) => ({
-            stroke: colorOf(scheme, line.color),
-            width: isStacked ? 1 : 1.75,
-            dash: line.isDashed ? [5, 4] : undefined,
-            points: { show: false },
-            fill: fillOf(line),
-          })),
-        ],
-      },
-      data(latest.current.lines, latest.current.stepMs, latest.current.end),
-      element,
-    );
-    plot.current = made;
-    const observer = new ResizeObserver(() =>
-      made.setSize({ width: Math.max(80, element.clientWidth), height: CHART_HEIGHT }),
-    );
+    const create = (width: number) =>
+      new uPlot(
+        {
+          width,
+          height: CHART_HEIGHT,
+          legend: { show: false },
+          padding: [12, CHART_RIGHT, 0, 0],
+          cursor: { show: false },
+          scales: { y: { range: (_, __, max) => [0, Math.max(max * 1.12, 0.1)] } },
+          axes: [
+            {
+              stroke: text,
+              grid: { show: false },
+              ticks: { show: false },
+              font,
+              size: 24,
+              space: 56,
+              incrs: TIME_STEPS_S,
+              values: (_, ticks, _axis, _space, step) => timeLabels(ticks, step),
+            },
+            {
+              stroke: text,
+              grid,
+              ticks: { show: false },
+              font,
+              size: CHART_LEFT,
+              space: 34,
+              values: (_, ticks) => ticks.map((tick) => format(tick)),
+            },
+          ],
+          series: [
+            {},
+            ...latest.current.lines.map((line) => ({
+              stroke: colorOf(scheme, line.color),
+              width: isStacked ? 1 : 1.75,
+              dash: line.isDashed ? [5, 4] : undefined,
+              points: { show: false },
+              fill: fillOf(line),
+            })),
+          ],
+        },
+        data(latest.current.lines, latest.current.stepMs, latest.current.end),
+        element,
+      );
+    // The observer knows the width without a layout of its own, and calls back at once.
+    const observer = new ResizeObserver(([entry]) => {
+      const width = Math.max(80, Math.floor(entry?.contentRect.width ?? 0));
+      plot.current?.setSize({ width, height: CHART_HEIGHT });
+      plot.current ??= create(width);
+    });
     observer.observe(element);
     return () => {
       observer.disconnect();
-      made.destroy();
+      plot.current?.destroy();
       plot.current = undefined;
     };
   }, [scheme, shape, format, isStacked]);
@@ -141,5 +144,5 @@ export default function Plot({
   useEffect(() => {
     plot.current?.setData(data(lines, stepMs, end));
   }, [lines, stepMs, end]);
-  return <div ref={box} />;
+  return <div ref={box} style={{ height: CHART_HEIGHT }} />;
 }

@@ -1,8 +1,9 @@
 // Time range pickers. Pages keep the range in the URL, so that a shared link shows the same data.
 
-import { SegmentedControl, TextInput } from '@mantine/core';
+import { TextInput } from '@mantine/core';
 import { useState } from 'react';
 import { SPANS, type Span, parseSpan } from '../../api/paths';
+import { Segments } from '../segments';
 
 /**
  * By default the API returns rates over 30 s and charts over 5 min, so no single range names it.
@@ -25,12 +26,11 @@ export function RangePicker<T extends Span>({
   onChange: (over: T | undefined) => void;
 }) {
   return (
-    <SegmentedControl
-      size="xs"
-      aria-label="Time range"
+    <Segments
+      label="Time range"
       value={value ?? DEFAULT_RANGE.value}
       onChange={(chosen) => onChange(options.find((range) => range === chosen))}
-      data={[DEFAULT_RANGE, ...options.map((range) => ({ value: range, label: name(range) }))]}
+      options={[DEFAULT_RANGE, ...options.map((range) => ({ value: range, label: name(range) }))]}
     />
   );
 }

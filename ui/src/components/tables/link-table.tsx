@@ -15,8 +15,8 @@ function ageMs(link: ClusterLinkView): number | undefined {
 
 function columns(at: number): Column<ClusterLinkView>[] {
   return [
-    { name: 'From', cell: (link) => <ClusterLink name={link.from} /> },
-    { name: 'To', cell: (link) => <ClusterLink name={link.to} /> },
+    { name: 'From', className: 'name', cell: (link) => <ClusterLink name={link.from} /> },
+    { name: 'To', className: 'name', cell: (link) => <ClusterLink name={link.to} /> },
     {
       name: 'State',
       // The text of a healthy link is its round trip, which has a column, and its relays.

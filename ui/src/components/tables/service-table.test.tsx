@@ -1,6 +1,6 @@
 import { MantineProvider } from '@mantine/core';
 import { cleanup, render, screen } from '@testing-library/react';
-import { afterEach, expect, test, vi } from 'vitest';
+import { afterEach, expect, test } from 'vitest';
 import type { ServiceRow } from '../../api/views';
 import { ServiceTable } from './service-table';
 
@@ -24,15 +24,14 @@ function row(number: number): ServiceRow {
   };
 }
 
-test('a long table has a screenful at once, and all of it after the first paint', async () => {
+test('a long table has its first rows at once, and all of it after the first paint', async () => {
   const rows = Array.from({ length: 50 }, (_, number) => row(number));
-  vi.stubGlobal('innerHeight', 680);
   render(
     <MantineProvider>
-      <ServiceTable rows={rows} at={0} />
+      <ServiceTable rows={rows} />
     </MantineProvider>,
   );
-  expect(screen.getAllByRole('row')).toHaveLength(1 + 20);
+  expect(screen.getAllByRole('row')).toHaveLength(1 + 14);
   await screen.findByText('service-49');
   expect(screen.getAllByRole('row')).toHaveLength(1 + 50);
 });

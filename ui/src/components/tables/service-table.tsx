@@ -1,5 +1,5 @@
 // The table of services, with health, endpoints per cluster and traffic metrics.
-import { memo } from 'react';
+import { memo, useDeferredValue } from 'react';
 import type { ServiceRow } from '../../api/views';
 import { age, share } from '../../format';
 import { NoValue, ErrorShare, LatencyText, RateText } from '../metrics/metrics';
@@ -8,13 +8,8 @@ import { ServiceLink } from '../links';
 import { usePainted } from '../use-painted';
 import { ScrollableTable } from '../panel';
 
-/** The minimum height of a row, in CSS pixels. */
-const ROW_HEIGHT = 34;
-
-/** How many rows fit on the screen. The rest are rendered after the first paint. */
-function screenful(): number {
-  return Math.ceil(window.innerHeight / ROW_HEIGHT);
-}
+/** The rows of the first frame. The rest follow in a render that input can interrupt. */
+const FIRST_ROWS = 14;
 
 export function ClusterChips({ clusters }: { clusters: ServiceRow['clusters'] }) {
   return (
@@ -26,9 +21,15 @@ export function ClusterChips({ clusters }: { clusters: ServiceRow['clusters'] })
             : `${healthy} of ${total} endpoints healthy`;
         const description = `${name}: ${level}, ${text ?? counts}${ageMs == null ? '' : `, reported ${age(ageMs)} ago`}${exported ? '' : ', not exported'}`;
         return (
-          <span key={name} className={exported ? 'chip' : 'chip chip-muted'} title={description}>
+          <span
+            key={name}
+            className={exported ? 'chip' : 'chip chip-muted'}
+            role="img"
+            aria-label={description}
+            title={description}
+          >
             <HealthIcon level={level} />
-            <span aria-hidden="true">
+            <span>
               {name}{' '}
               {healthy != null && total != null && (
                 <span className="dim">
@@ -36,7 +37,6 @@ export function ClusterChips({ clusters }: { clusters: ServiceRow['clusters'] })
                 </span>
               )}
             </span>
-            <span className="visually-hidden">{description}</span>
           </span>
         );
       })}
@@ -82,9 +82,10 @@ const Row = memo(function Row({ row }: { row: ServiceRow }) {
   );
 });
 
-export function ServiceTable({ rows }: { rows: ServiceRow[]; at: number }) {
+export function ServiceTable({ rows }: { rows: ServiceRow[] }) {
   const isPainted = usePainted();
-  const shown = isPainted ? rows : rows.slice(0, screenful());
+  const current = useDeferredValue(rows);
+  const shown = isPainted ? current : current.slice(0, FIRST_ROWS);
   return (
     <ScrollableTable label="Services">
       <table className="cards-on-phone">

@@ -1,6 +1,6 @@
 // The access matrix: which workspaces or namespaces may call which services, and why.
 
-import { Button, SegmentedControl, TextInput } from '@mantine/core';
+import { Button, TextInput } from '@mantine/core';
 import { useDebouncedValue } from '@mantine/hooks';
 import { keepPreviousData, useQuery } from '@tanstack/react-query';
 import { getRouteApi } from '@tanstack/react-router';
@@ -17,6 +17,7 @@ import { ServiceLink } from '../../components/links';
 import { PageHeader } from '../../components/shell/shell';
 import { Empty, Loading, Panel, ProblemNote } from '../../components/panel';
 import { Prose } from '../../components/prose';
+import { Segments } from '../../components/segments';
 import '../pages.css';
 import './teams.css';
 
@@ -53,11 +54,11 @@ export function AccessMatrixPage() {
   return (
     <>
       <PageHeader title="Access matrix" name="Access matrix" at={dataUpdatedAt}>
-        <SegmentedControl
-          aria-label="Group callers by"
+        <Segments
+          label="Group callers by"
           value={by ?? 'workspace'}
           onChange={(value) => set({ by: value === 'namespace' ? value : undefined })}
-          data={[
+          options={[
             { value: 'workspace', label: 'By workspace' },
             { value: 'namespace', label: 'By namespace' },
           ]}

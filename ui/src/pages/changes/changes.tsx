@@ -1,5 +1,5 @@
 // The Changes page: the change history, with filters, diffs and a way to revert.
-import { Button, SegmentedControl } from '@mantine/core';
+import { Button } from '@mantine/core';
 import { Link, getRouteApi } from '@tanstack/react-router';
 import { Suspense, lazy, useState } from 'react';
 import { views } from '../../api/paths';
@@ -15,6 +15,7 @@ import { lazyChunk } from '../../components/lazy-chunk';
 import { Empty, Loading, Panel, ProblemNote } from '../../components/panel';
 import { PageHeader } from '../../components/shell/shell';
 import { Prose } from '../../components/prose';
+import { Segments } from '../../components/segments';
 import { ChangeFilters, filterParams } from './filters';
 import '../pages.css';
 
@@ -38,13 +39,13 @@ export function ChangesPage() {
   return (
     <>
       <PageHeader title="Changes" name="Changes" at={at}>
-        <SegmentedControl
-          aria-label="Changes to show"
+        <Segments
+          label="Changes to show"
           value={by ?? 'people'}
           onChange={(of) =>
             void navigate({ search: { ...filters, by: of === 'all' ? 'all' : undefined } })
           }
-          data={[
+          options={[
             { value: 'people', label: 'By users' },
             { value: 'all', label: 'All, including automatic' },
           ]}

@@ -170,7 +170,7 @@ export function ClusterPageView() {
                 </p>
               </Empty>
             ) : (
-              <ServiceTable rows={page.services} at={at} />
+              <ServiceTable rows={page.services} />
             )}
           </Panel>
           <Suspense fallback={null}>

@@ -125,7 +125,11 @@ function HealthSummary({ overview, at }: { overview: Overview; at: number }) {
     >
       <HealthIcon level={overview.level} />
       <div>
-        <h1>{overview.sentence}</h1>
+        <h1>
+          {overview.sentence.split(/(?<=; )/).map((part, index) => (
+            <span key={index}>{part}</span>
+          ))}
+        </h1>
         <p className="dim">
           {LEVEL_LABELS[overview.level]}
           {overview.since && ' '}

@@ -131,6 +131,7 @@ type Dependency = ServicePage['dependencies'][number];
 const DEPENDENCIES: Column<Dependency>[] = [
   {
     name: 'Service',
+    className: 'name',
     cell: ({ service }) => {
       const [namespace = '', name = ''] = service.split('/');
       return <ServiceLink namespace={namespace} name={name} />;

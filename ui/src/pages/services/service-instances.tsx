@@ -16,6 +16,7 @@ import { count } from '../../format';
 
 type Instance = EndpointList['items'][number];
 
+const WARNINGS_SHOWN = 3;
 const ROWS_PER_PAGE = 25;
 /** In the order of the rows. */
 const STATUSES: Record<Instance['status'], { level: Level; text: string }> = {
@@ -88,9 +89,12 @@ export function InstanceList({ list: { items, warnings = [] } }: { list: Endpoin
   found.sort((a, b) => rank(a) - rank(b));
   return (
     <>
-      {warnings.map((warning) => (
+      {warnings.slice(0, WARNINGS_SHOWN).map((warning) => (
         <Note key={warning} level="unknown" title={warning} />
       ))}
+      {warnings.length > WARNINGS_SHOWN && (
+        <p className="dim">And {warnings.length - WARNINGS_SHOWN} more warnings.</p>
+      )}
       <Panel
         title="Instances"
         note={`${count(items.length)} in all, as the gateways see them now`}

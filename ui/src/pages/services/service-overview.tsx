@@ -8,6 +8,7 @@ import { RateMetrics } from '../../components/metrics/metrics';
 import { SpanPicker } from '../../components/metrics/time-range';
 import { TrafficCharts } from '../../components/metrics/traffic';
 import { MissingReports, Note, Panel } from '../../components/panel';
+import { usePainted } from '../../components/use-painted';
 import { age } from '../../format';
 import { Faults } from '../traffic/faults';
 import { RolloutSection, useRollout } from '../traffic/rollout';
@@ -25,6 +26,7 @@ export function ServiceOverview({ page, at }: { page: ServicePage; at: number })
   const { row, traffic } = page;
   const service = `${row.namespace}/${row.name}`;
   const { rollout } = useRollout(service);
+  const isPainted = usePainted();
   return (
     <>
       <ServiceStatus page={page} at={at} />
@@ -79,10 +81,12 @@ export function ServiceOverview({ page, at }: { page: ServicePage; at: number })
           {rollout && <RolloutSection rollout={rollout} />}
           <StagedChanges filter={({ services }) => services.includes(service)} />
         </div>
-        <div className="column">
-          <Backends page={page} at={at} target={rollout?.to} />
-          <RequestFlow page={page} />
-        </div>
+        {isPainted && (
+          <div className="column">
+            <Backends page={page} at={at} target={rollout?.to} />
+            <RequestFlow page={page} />
+          </div>
+        )}
       </div>
     </>
   );

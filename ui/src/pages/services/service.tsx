@@ -1,7 +1,7 @@
 // The page of one service. Its first tab says whether the service works and what changed.
 import { Button } from '@mantine/core';
 import { Link, getRouteApi } from '@tanstack/react-router';
-import { type ReactElement, Suspense, lazy } from 'react';
+import { type ReactElement, Suspense, lazy, memo, useDeferredValue } from 'react';
 import { views } from '../../api/paths';
 import { Allowed, usePermissions } from '../../api/permissions';
 import type { ServicePage } from '../../api/views';
@@ -37,6 +37,8 @@ export function ServicePageView() {
   const { namespace, name } = route.useParams();
   const { act, over, tab = 'overview' } = route.useSearch();
   const navigate = route.useNavigate();
+  // The tab is marked at once, and its content follows.
+  const shownTab = useDeferredValue(tab);
   const { data, problem, at, isPrevious } = useView<ServicePage>(
     views.service(namespace, name, over),
   );
@@ -102,8 +104,8 @@ export function ServicePageView() {
               level: page.causes.find(({ topic }) => topic === id)?.level,
             }))}
           >
-            {tab !== 'overview' && <MissingReports gaps={page.gaps} />}
-            <TabContent tab={tab} page={page} at={at} />
+            {shownTab !== 'overview' && <MissingReports gaps={page.gaps} />}
+            <TabContent tab={shownTab} page={page} at={at} />
           </Tabs>
           {mayOperate && (
             <Suspense fallback={null}>
@@ -118,7 +120,7 @@ export function ServicePageView() {
   );
 }
 
-function TabContent({
+const TabContent = memo(function TabContent({
   tab,
   page,
   at,
@@ -194,4 +196,4 @@ function TabContent({
     case 'changes':
       return <ServiceChanges page={page} at={at} />;
   }
-}
+});

@@ -108,8 +108,8 @@ export function ServicesPage() {
               </Empty>
             )
           ) : (
-            <div aria-busy={isPrevious}>
-              <ServiceTable rows={data.items} at={at} />
+            <div className="service-list" aria-busy={isPrevious}>
+              <ServiceTable rows={data.items} />
             </div>
           )}
           {(filters.from !== undefined || data.continue != null) && (

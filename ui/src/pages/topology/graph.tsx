@@ -185,6 +185,62 @@ function labelText({ level, rates, text }: MapEdge, isLink: boolean): string | u
     : perSecond(rates.requestsPerSecond);
 }
 
+interface DrawnLine {
+  id: string;
+  edge: MapEdge;
+  d: string;
+  isRemote: boolean;
+}
+
+function lineWidth({ rates }: MapEdge): number {
+  return 1.3 + Math.min(1.7, 0.6 * Math.log10(1 + (rates?.requestsPerSecond ?? 0)));
+}
+
+const Paths = memo(function Paths({
+  lines,
+  kind,
+}: {
+  lines: DrawnLine[];
+  kind: 'clear' | 'crowded' | 'strong';
+}) {
+  // The worst come first, and belong on top.
+  const group = (hasProblem: boolean) => (
+    <g data-problem={hasProblem}>
+      {lines
+        .filter(({ edge }) => ['failing', 'degraded'].includes(edge.level) === hasProblem)
+        .toReversed()
+        .map(({ id, d, edge, isRemote }) => (
+          <path
+            key={id}
+            d={d}
+            data-level={edge.level}
+            data-remote={isRemote}
+            strokeWidth={lineWidth(edge)}
+            markerEnd={`url(#arrow-${kind})`}
+          />
+        ))}
+    </g>
+  );
+  return (
+    <svg className="map-lines" data-kind={kind}>
+      <marker
+        id={`arrow-${kind}`}
+        viewBox="0 0 8 8"
+        refX="7"
+        refY="4"
+        markerWidth="9"
+        markerHeight="9"
+        markerUnits="userSpaceOnUse"
+        orient="auto"
+      >
+        <path d="M0,0.5L8,4L0,7.5Z" />
+      </marker>
+      {group(false)}
+      {group(true)}
+    </svg>
+  );
+});
+
 function Lines({ map, placed, active }: { map: MapView; placed: Layout; active?: string }) {
   const lines = useMemo(() => {
     const boxes = new Map(placed.boxes.map((box) => [box.id, box]));
@@ -201,36 +257,13 @@ function Lines({ map, placed, active }: { map: MapView; placed: Layout; active?:
   const isRing = placed.gutter === 0;
   const hasRoom = !isCrowded && (isRing || placed.gutter >= LABEL_GUTTER_MIN);
   const labelled = own.length > 0 ? own : hasRoom ? lines : [];
-  const width = ({ rates }: MapEdge) =>
-    1.3 + Math.min(1.7, 0.6 * Math.log10(1 + (rates?.requestsPerSecond ?? 0)));
   return (
     <div aria-hidden="true">
-      <svg className="map-lines" data-crowded={isCrowded} data-active={own.length > 0}>
-        <marker
-          id="arrow"
-          viewBox="0 0 8 8"
-          refX="7"
-          refY="4"
-          markerWidth="9"
-          markerHeight="9"
-          markerUnits="userSpaceOnUse"
-          orient="auto"
-        >
-          <path d="M0,0.5L8,4L0,7.5Z" />
-        </marker>
-        {/* The worst come first, and belong on top. */}
-        {[...lines].reverse().map((line) => (
-          <path
-            key={line.id}
-            d={line.d}
-            data-level={line.edge.level}
-            data-remote={line.isRemote}
-            data-strong={own.includes(line)}
-            strokeWidth={width(line.edge)}
-            markerEnd="url(#arrow)"
-          />
-        ))}
-      </svg>
+      {/* A layer of its own, which is dimmed without being drawn again. */}
+      <div className="map-all-lines" data-dimmed={own.length > 0}>
+        <Paths lines={lines} kind={isCrowded ? 'crowded' : 'clear'} />
+      </div>
+      {own.length > 0 && <Paths lines={own} kind="strong" />}
       {withoutOverlaps(labelled).map(({ id, edge, label }) => (
         <span
           key={id}

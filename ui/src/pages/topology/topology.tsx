@@ -1,5 +1,5 @@
 // The Topology page: filters, the way down to what is shown, and the map or its tables.
-import { Button, NativeSelect, SegmentedControl } from '@mantine/core';
+import { Button, NativeSelect } from '@mantine/core';
 import { Link, getRouteApi } from '@tanstack/react-router';
 import { useCallback, useDeferredValue, useState } from 'react';
 import { RANGES, views } from '../../api/paths';
@@ -11,6 +11,7 @@ import { Filters } from '../../components/tables/filters';
 import { Empty, MissingReports, Loading, ProblemNote } from '../../components/panel';
 import { RangePicker } from '../../components/metrics/time-range';
 import { PageHeader } from '../../components/shell/shell';
+import { Segments } from '../../components/segments';
 import type { TopologySearch } from './search';
 import { Graph } from './graph';
 import { mapLink, servicePage, trail } from './places';
@@ -52,11 +53,11 @@ export function TopologyPage() {
       <PageHeader title="Topology" name="Topology" at={at}>
         <div className="row tools">
           <RangePicker options={RANGES} value={filters.over} onChange={(over) => set({ over })} />
-          <SegmentedControl
-            aria-label="Show as"
+          <Segments
+            label="Show as"
             value={isTable ? 'table' : 'graph'}
             onChange={(show) => set({ show: show === 'table' ? 'table' : undefined })}
-            data={[
+            options={[
               { value: 'graph', label: 'Graph' },
               { value: 'table', label: 'Table' },
             ]}

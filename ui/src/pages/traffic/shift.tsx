@@ -1,5 +1,5 @@
 // The dialog that shifts a service's traffic between backend services or between clusters.
-import { Button, NativeSelect, SegmentedControl, Slider } from '@mantine/core';
+import { Button, NativeSelect, Slider } from '@mantine/core';
 import { useDebouncedValue } from '@mantine/hooks';
 import { useState } from 'react';
 import { shift } from '../../api/actions';
@@ -8,6 +8,7 @@ import type { ServicePage, Services, Shifted } from '../../api/views';
 import { useView } from '../../live/live';
 import { ActionDialog } from '../../components/action';
 import { Diff } from '../../components/changes';
+import { Segments } from '../../components/segments';
 
 const SEARCH_DEBOUNCE_MS = 150;
 const TOTAL_WEIGHT = 100;
@@ -76,15 +77,14 @@ export default function ShiftDialog({ page, onClose }: { page: ServicePage; onCl
       <div className="weights">
         {canSplitByCluster && (
           <div className="stack" style={{ gap: 6 }}>
-            <SegmentedControl
-              aria-label="Split traffic between"
+            <Segments
+              label="Split traffic between"
               value={between}
               onChange={(one) => setBetween(one === 'clusters' ? 'clusters' : 'services')}
-              data={[
+              options={[
                 { value: 'services', label: 'Between services' },
                 { value: 'clusters', label: 'Between clusters' },
               ]}
-              style={{ justifySelf: 'start' }}
             />
             {between === 'clusters' && (
               <p className="small dim">

@@ -1,6 +1,6 @@
 // Creates or edits one object, in a form or as YAML. Nothing is written before the review.
 
-import { Button, SegmentedControl } from '@mantine/core';
+import { Button } from '@mantine/core';
 import { useDebouncedValue } from '@mantine/hooks';
 import { Suspense, lazy, useEffect, useMemo, useRef, useState } from 'react';
 import { problemFromError } from '../../api/request';
@@ -17,6 +17,7 @@ import type { ResourceKind } from '../kinds';
 import { TYPING_PAUSE_MS } from '../limits';
 import { getObject } from '../objects';
 import { formatPath, getIn, merge } from '../value';
+import { Segments } from '../../components/segments';
 import type { YamlEditorHandle } from './yaml-editor';
 import { diffOf, locate, toYaml } from './yaml-text';
 
@@ -75,11 +76,14 @@ export function Editor({ kind, initial, isNew, restored, onUnsaved, onDone }: Ed
         note={isYaml ? 'Ctrl+Space completes fields and values' : 'other fields are kept'}
         actions={
           hasForm(kind) && (
-            <SegmentedControl
-              aria-label="Edit as"
+            <Segments
+              label="Edit as"
               value={isYaml ? 'YAML' : 'Form'}
               onChange={(mode) => setYaml(mode === 'YAML')}
-              data={[{ value: 'Form', label: 'Form', disabled: !draft.fitsForm }, 'YAML']}
+              options={[
+                { value: 'Form', label: 'Form', disabled: !draft.fitsForm },
+                { value: 'YAML', label: 'YAML' },
+              ]}
             />
           )
         }
