@@ -24,14 +24,14 @@ function row(number: number): ServiceRow {
   };
 }
 
-test('a long table has its first rows at once, and all of it after the first paint', async () => {
+test('a long table has its first rows at once, and the others in the next frames', async () => {
   const rows = Array.from({ length: 50 }, (_, number) => row(number));
   render(
     <MantineProvider>
       <ServiceTable rows={rows} />
     </MantineProvider>,
   );
-  expect(screen.getAllByRole('row')).toHaveLength(1 + 14);
+  expect(screen.getAllByRole('row')).toHaveLength(1 + 10);
   await screen.findByText('service-49');
   expect(screen.getAllByRole('row')).toHaveLength(1 + 50);
 });

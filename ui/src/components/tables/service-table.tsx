@@ -5,11 +5,11 @@ import { age, share } from '../../format';
 import { NoValue, ErrorShare, LatencyText, RateText } from '../metrics/metrics';
 import { HealthIcon, HealthBadge } from '../health-indicators';
 import { ServiceLink } from '../links';
-import { usePainted } from '../use-painted';
+import { usePaints } from '../use-painted';
 import { ScrollableTable } from '../panel';
 
-/** The rows of the first frame. The rest follow in a render that input can interrupt. */
-const FIRST_ROWS = 14;
+/** Rows are added frame by frame, because input waits for a frame's layout. */
+const ROWS_PER_FRAME = 10;
 
 export function ClusterChips({ clusters }: { clusters: ServiceRow['clusters'] }) {
   return (
@@ -83,9 +83,9 @@ const Row = memo(function Row({ row }: { row: ServiceRow }) {
 });
 
 export function ServiceTable({ rows }: { rows: ServiceRow[] }) {
-  const isPainted = usePainted();
   const current = useDeferredValue(rows);
-  const shown = isPainted ? current : current.slice(0, FIRST_ROWS);
+  const paints = usePaints(Math.ceil(current.length / ROWS_PER_FRAME) - 1);
+  const shown = current.slice(0, (paints + 1) * ROWS_PER_FRAME);
   return (
     <ScrollableTable label="Services">
       <table className="cards-on-phone">

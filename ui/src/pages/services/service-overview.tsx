@@ -8,7 +8,7 @@ import { RateMetrics } from '../../components/metrics/metrics';
 import { SpanPicker } from '../../components/metrics/time-range';
 import { TrafficCharts } from '../../components/metrics/traffic';
 import { MissingReports, Note, Panel } from '../../components/panel';
-import { usePainted } from '../../components/use-painted';
+import { usePaints } from '../../components/use-painted';
 import { age } from '../../format';
 import { Faults } from '../traffic/faults';
 import { RolloutSection, useRollout } from '../traffic/rollout';
@@ -26,7 +26,8 @@ export function ServiceOverview({ page, at }: { page: ServicePage; at: number })
   const { row, traffic } = page;
   const service = `${row.namespace}/${row.name}`;
   const { rollout } = useRollout(service);
-  const isPainted = usePainted();
+  // Below the charts, and a frame after them.
+  const isPainted = usePaints(2) === 2;
   return (
     <>
       <ServiceStatus page={page} at={at} />
