@@ -29,7 +29,7 @@ export function ClusterChips({ clusters }: { clusters: ServiceRow['clusters'] })
             title={description}
           >
             <HealthIcon level={level} />
-            <span>
+            <span aria-hidden="true">
               {name}{' '}
               {healthy != null && total != null && (
                 <span className="dim">
