@@ -49,6 +49,21 @@ def edge(text: str, key: str, goal: str = "<") -> Figure:
     return Figure(f"edge: {text}", "edge", "rialto", key, goal, ("haproxy",))
 
 
+def production(place: str) -> list[Figure]:
+    """A pair has no figures for HTTP/2 or tokens."""
+    return [
+        Figure(f"production {place}: {text}", f"production-{place}", "rialto", key, "<= 1.0")
+        for text, key in (
+            ("HTTP/1.1, CPU µs per request", "http1_cpu_us"),
+            ("HTTP/2, CPU µs per request", "http2_cpu_us"),
+            ("with a JWT, CPU µs per request", "jwt_cpu_us"),
+            ("private memory, MB", "private_mb"),
+            ("the same with 10,000 idle HTTP/1.1 connections", "http1_idle_mb"),
+            ("the same with 10,000 idle HTTP/2 connections", "http2_idle_mb"),
+        )
+    ]
+
+
 def wasm_filter(place: str) -> list[Figure]:
     return [
         Figure(f"{place}'s filter: {text}", "filter", "rialto", f"{place}_{key}", goal)
@@ -74,11 +89,11 @@ def watchers(text: str, key: str) -> Figure:
 
 
 FIGURES = [
-    short("HTTP/1.1: CPU µs per request", HTTP, "cpu_s_per_1M", "<= 0.8"),
+    short("HTTP/1.1: CPU µs per request", HTTP, "cpu_s_per_1M", "<= 0.7"),
     short("HTTP/1.1: instructions per request", HTTP, "instructions_per_request"),
     short("HTTP/1.1: system calls per request", HTTP, "syscalls_per_request"),
     short("HTTP/1.1: allocations per request", HTTP, "allocations_per_request"),
-    Figure("HTTP/2: CPU µs per request", "http2", "rialto", "cpu_us", "<= 0.9"),
+    Figure("HTTP/2: CPU µs per request", "http2", "rialto", "cpu_us", "<= 0.8"),
     Figure("gRPC (grpc-go): CPU µs per call", "grpc", "rialto", "cpu_us"),
     short("TCP: CPU µs per request", TCP, "cpu_s_per_1M", "<= 0.5"),
     short("TCP: instructions per request", TCP, "instructions_per_request"),
@@ -102,10 +117,12 @@ FIGURES = [
     latency("100 new HTTP connections at once, p99", HTTP, "burst_p99_ms", "<= 1.7"),
     latency("100 new TCP connections at once, p99", TCP, "burst_p99_ms", "<= 1.7"),
     latency("the same with `tunnel.earlyData`", "rialto-early", "burst_p99_ms", "<= 1.7"),
-    edge("HTTP/1.1, CPU µs per request", "http1_cpu_us", "<= 1.0"),
-    edge("HTTP/2, CPU µs per request", "http2_cpu_us", "<= 1.0"),
+    edge("HTTP/1.1, CPU µs per request", "http1_cpu_us", "<= 0.8"),
+    edge("HTTP/2, CPU µs per request", "http2_cpu_us", "<= 0.9"),
     edge("CPU µs per new TLS connection", "conn_cpu_us"),
-    edge("memory after the load, MB", "rss_loaded_mb"),
+    edge("memory after the load, MB", "rss_loaded_mb", "<= 0.8"),
+    *production("edge"),
+    *production("pair"),
     Figure("TLS on all three hops: CPU µs per request", "tls", "rialto", "cpu_us", "<= 1.0"),
     Figure("Thrift: CPU µs per call", "thrift", "rialto", "cpu_us", "<= 1.0"),
     *wasm_filter("service"),

@@ -52,6 +52,16 @@ COLUMNS = {
         "rss_idle_mb": "PSS idle MB",
         "rss_loaded_mb": "PSS loaded MB",
     },
+    "production": {
+        "http1_cpu_us": "HTTP/1.1 CPU us/req",
+        "http2_cpu_us": "HTTP/2 CPU us/req",
+        "jwt_cpu_us": "with a JWT",
+        "private_mb": "private MB",
+        "http1_idle_mb": "with idle HTTP/1.1",
+        "http1_idle_kib": "KiB each",
+        "http2_idle_mb": "with idle HTTP/2",
+        "http2_idle_kib": "KiB each",
+    },
     "filter": {
         "service_cpu_us": "pair CPU us/req",
         "service_plain_us": "without the filter",

@@ -7,7 +7,9 @@ here="$(cd "$(dirname "$0")" && pwd)"
 export RIALTO_BIN="${RIALTO_BIN:-$here/../target/release/rialto}"
 results="${RESULTS:-$(mktemp -d)}"
 export FIGURES="$results/figures.tsv"
-cases=",${CASES:-twohop,wan-bbr,wan-far,wan-cubic,failover,edge,tls,thrift,filter,http2,grpc,udp,dns,writes,control},"
+all=twohop,wan-bbr,wan-far,wan-cubic,failover,edge,production-edge,production-pair,tls,thrift,filter
+all+=,http2,grpc,udp,dns,writes,control
+cases=",${CASES:-$all},"
 reps="${REPS:-5}"
 mkdir -p "$results"
 : > "$FIGURES"
@@ -54,6 +56,7 @@ kit far "$(asked wan-far)" "$reps" "$@"
 # Cases that tell little new: what peers make of loss with Cubic, and who notices a lost gateway.
 kit more "$(asked wan-cubic failover)" "$few" "$@"
 kit edge "$(asked edge)" "$reps" "$@"
+kit production "$(asked production-edge production-pair)" "$few" "$@"
 ! command -v haproxy > /dev/null || kit tls "$(asked tls)" "$reps" "$@"
 kit envoy "$(asked thrift filter)" "$reps" "$@"
 # A round takes only seconds, and single rounds differ by a tenth.

@@ -5,17 +5,19 @@ import subprocess
 import time
 import urllib.error
 import urllib.request
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
 from http import HTTPStatus
 from pathlib import Path
-from typing import IO
+from typing import IO, NamedTuple
 
 from kit import processes
 
 TIMEOUT_SECONDS = 600
 ANY_PORT = "127.0.0.1:0"
+# The name in the certificate b.crt.
+HOST = "gw-b.test"
 # The variable that names each row's binary.
 BINARIES = {"rialto": "RIALTO_BIN", "rialto-released": "RIALTO_RELEASED"}
 # Built once, because it loads the system's CA certificates.
@@ -83,6 +85,11 @@ class Servers(ExitStack):
         path.write_text(json.dumps(content))
         return str(path)
 
+    def write_all(self, name: str, documents: Sequence[object]) -> str:
+        path = self.directory / name
+        path.write_text("\n---\n".join(map(json.dumps, documents)))
+        return str(path)
+
     def start(self, role: str, name: str, config: object) -> processes.Process:
         return self.launch([role, "--log", "error", "--config", self.write(name, config)])
 
@@ -134,15 +141,41 @@ def add_cluster(servers: Servers, admin: Client, name: str, region: str, **spec:
     (servers.directory / f"{name}.token").write_text(token)
 
 
-def origin_service(origin: str, protocol: str = "http", port: int = 80) -> dict[str, object]:
-    """The registry's entry for the service bench/origin, whose endpoint is IP:PORT."""
-    host, _, target_port = origin.rpartition(":")
+class Service(NamedTuple):
+    """A service in the namespace `bench`, and the requests that its route matches."""
+
+    name: str
+    host: str
+    # IP:PORT
+    endpoint: str
+    path: str = "/"
+
+    def entry(self, protocol: str = "http", port: int = 80) -> dict[str, object]:
+        """Its entry in a registry file."""
+        address, _, target_port = self.endpoint.rpartition(":")
+        return {
+            "namespace": "bench",
+            "name": self.name,
+            "ports": [{"port": port, "targetPort": int(target_port), "protocol": protocol}],
+            "check": {"type": "none"},
+            "endpoints": [{"address": address}],
+        }
+
+    def route(self, backend: Mapping[str, object], **spec: object) -> dict[str, object]:
+        rule = {"matches": [{"path": {"value": self.path}}], "backendRefs": [backend]}
+        return gateway_object("HTTPRoute", self.name, spec | {"rules": [rule]})
+
+
+def origin_service(origin: str) -> Service:
+    return Service("origin", HOST, origin)
+
+
+def gateway_object(kind: str, name: str, spec: object, **metadata: object) -> dict[str, object]:
     return {
-        "namespace": "bench",
-        "name": "origin",
-        "ports": [{"port": port, "targetPort": int(target_port), "protocol": protocol}],
-        "check": {"type": "none"},
-        "endpoints": [{"address": host}],
+        "apiVersion": "gateway.networking.k8s.io/v1",
+        "kind": kind,
+        "metadata": {"namespace": "bench", "name": name, **metadata},
+        "spec": spec,
     }
 
 

@@ -4,13 +4,14 @@ import json
 import os
 import shutil
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from urllib.error import HTTPError
 
 from kit import federation, network, peers, turns
+from kit.federation import Service
 from kit.peers import Target
 from kit.processes import LOAD_CORE, PEER_CORE, Command, Group, capture
 from kit.results import log
@@ -33,6 +34,8 @@ class Gateways:
         self._group = stack.enter_context(Group(directory))
         _, self.admin = federation.start_node(self.servers)
         self.pids: list[int] = []
+        # All pairs have the same range of virtual IPs, so each needs its own port.
+        self._port = int(network.free_addresses(1)[0].rpartition(":")[2])
 
     def start(
         self, cluster: str, services: list[object], agent: Mapping[str, object], **settings: object
@@ -56,22 +59,38 @@ class Gateways:
         command = [self.servers.binary, "gateway", "--log", "warn", "--config", file]
         self.pids.append(self._group.start(cluster, command, PEER_CORE).pid)
 
-    def serve(self, origin: str, protocol: str, **destination: object) -> Target:
-        """Starts both clusters, and returns where callers in `source` reach the origin."""
-        # All pairs have the same range of virtual IPs, so each needs its own port.
-        port = int(network.free_addresses(1)[0].rpartition(":")[2])
-        service = federation.origin_service(origin, protocol, port) | {"export": True}
-        self.start("destination", [service], {}, **destination)
-        self.start("source", [], {}, capture="bind")
+    def serve(self, origin: str, protocol: str, **settings: object) -> Target:
+        [address] = self.serve_all([federation.origin_service(origin)], protocol, **settings)
+        return Target(address, self.pids)
+
+    def serve_all(
+        self, services: Sequence[Service], protocol: str, **settings: object
+    ) -> list[str]:
+        """Starts both clusters, and returns where callers in `source` reach each service."""
+        exported: list[object] = [
+            it.entry(protocol, self._port) | {"export": True} for it in services
+        ]
+        self.start("destination", exported, {}, **settings)
+        self.start("source", [], {}, capture="bind", **settings)
+        return [f"{self._virtual_ip(it.name)}:{self._port}" for it in services]
+
+    def _virtual_ip(self, service: str) -> str:
         deadline = time.monotonic() + READY_SECONDS
         while time.monotonic() < deadline:
             with suppress(HTTPError, LookupError):
-                status = json.loads(self.admin.request("namespaces/bench/services/origin"))[
-                    "status"
-                ]
-                return Target(f"{status['virtualIps']['source'][0]}:{port}", self.pids)
+                found = json.loads(self.admin.request(f"namespaces/bench/services/{service}"))
+                return str(found["status"]["virtualIps"]["source"][0])
             time.sleep(0.2)
-        raise SystemExit("the service bench/origin got no virtual IP")
+        raise SystemExit(f"the service bench/{service} got no virtual IP")
+
+    def add_routes(self, services: Sequence[Service]) -> None:
+        """Returns when both gateways have them."""
+        references = [REFERENCE | {"name": it.name} for it in services]
+        routes = [
+            it.route(reference | {"port": self._port}, parentRefs=[reference])
+            for it, reference in zip(services, references, strict=True)
+        ]
+        self.admin.run(f"apply --wait -f {self.servers.write_all('routes.yaml', routes)}")
 
 
 def has_envoy(case: str) -> bool:

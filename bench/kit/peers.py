@@ -1,5 +1,7 @@
 """The proxies that the kit knows, and the launchers that start them."""
 
+import os
+import shutil
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -43,6 +45,11 @@ TWO_HOPS = [
 ]
 EDGE = [_peer("nginx", "l7"), _peer("haproxy", "h2"), _peer("envoy", "h2")]
 FAILOVER = [*map(_peer, ["envoy-h2", "envoy-h3", "haproxy-h2", "nginx-l7"])]
+
+
+def is_installed(peer: Peer) -> bool:
+    program = peer.launcher.stem
+    return bool(shutil.which(os.environ.get(f"{program.upper()}_BIN", program)))
 
 
 def launch(

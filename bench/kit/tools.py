@@ -42,6 +42,13 @@ def go_programs(work: Path) -> Path:
     return program
 
 
+def traffic(work: Path) -> Path:
+    """Builds the client and origin of the production cases."""
+    program = work / "traffic"
+    subprocess.run(["go", "build", "-o", program, *BENCH.glob("traffic/*.go")], check=True)
+    return program
+
+
 def command(tool: str, *arguments: object) -> Command:
     return [directory() / tool, *arguments]
 

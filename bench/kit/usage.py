@@ -43,11 +43,19 @@ def is_busy(pid: int) -> bool:
     return any(") R " in _read(pid, f"task/{it.name}/stat") for it in threads)
 
 
+def _memory_kib(pids: Sequence[int], field: str) -> int:
+    rollups = "".join(_read(pid, "smaps_rollup") for pid in with_descendants(pids))
+    return sum(map(int, re.findall(rf"^{field}:\s+(\d+)", rollups, re.MULTILINE)))
+
+
 def memory_mb(pids: Sequence[int], divided_by: int = 1) -> float:
     """Proportional set size: a page that two gateways share counts half for each."""
-    rollups = "".join(_read(pid, "smaps_rollup") for pid in with_descendants(pids))
-    kib = sum(map(int, re.findall(r"^Pss:\s+(\d+)", rollups, re.MULTILINE)))
-    return round(kib / 1024 / divided_by, 1)
+    return round(_memory_kib(pids, "Pss") / 1024 / divided_by, 1)
+
+
+def private_kib(pids: Sequence[int]) -> int:
+    """The same without mapped files, which other processes of the program may share."""
+    return _memory_kib(pids, "Pss_Anon")
 
 
 class CpuMeter:

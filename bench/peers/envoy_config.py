@@ -2,6 +2,7 @@
 
 import json
 import os
+from pathlib import Path
 from typing import Any
 
 Json = dict[str, Any]
@@ -10,6 +11,10 @@ ROLE, VARIANT = os.environ["FB_ROLE"], os.environ.get("FB_VARIANT", "h2")
 BACKUP = os.environ.get("FB_UPSTREAM2")
 FAILS_FAST = bool(BACKUP) and os.environ.get("FB_FAIL") == "fast"
 TUNNEL_IS_HTTP = VARIANT not in ("tcp", "thrift")
+# The endpoint of each host name.
+SERVICES: dict[str, str] = {}
+if services_file := os.environ.get("FB_SERVICES"):
+    SERVICES = dict(map(str.split, Path(services_file).read_text().splitlines()))
 
 
 def typed(kind: str, **fields: object) -> Json:
@@ -64,17 +69,42 @@ def wasm_filters() -> list[Json]:
     return [extension("wasm", "filters.http.wasm.v3.Wasm", config={"vm_config": vm})]
 
 
+def jwt_filters() -> list[Json]:
+    """Its cache holds as many verified tokens as Rialto's."""
+    if not (keys := os.environ.get("FB_JWKS")):
+        return []
+    provider = {
+        "issuer": "https://id.example",
+        "audiences": ["bench"],
+        "local_jwks": {"filename": keys},
+        "forward": True,
+        "jwt_cache_config": {"jwt_cache_size": 4000},
+    }
+    rules = [{"match": {"prefix": "/"}, "requires": {"provider_name": "id"}}]
+    kind = "filters.http.jwt_authn.v3.JwtAuthentication"
+    return [extension("jwt", kind, providers={"id": provider}, rules=rules)]
+
+
+def virtual_host(domain: str, match: Json, cluster: str, action: Json) -> Json:
+    routes = [{"match": match, "route": {"cluster": cluster, "timeout": "0s", **action}}]
+    return {"name": domain, "domains": [domain], "routes": routes}
+
+
 def http_filter(match: Json, action: Json, **fields: object) -> Json:
-    routes = [{"match": match, "route": {"cluster": "u", "timeout": "0s", **action}}]
+    hosts = [virtual_host("*", match, "u", action)]
+    if SERVICES:
+        prefix = {"prefix": "/api/"}
+        hosts = [virtual_host(it, prefix, "u" if ROLE == "gwa" else it, action) for it in SERVICES]
+        fields["access_log"] = [extension("log", "access_loggers.stream.v3.StdoutAccessLog")]
     router = extension("envoy.filters.http.router", "filters.http.router.v3.Router")
     return extension(
         "hcm",
         "filters.network.http_connection_manager.v3.HttpConnectionManager",
         stat_prefix="i",
         codec_type="HTTP3" if (ROLE, VARIANT) == ("gwb", "h3") else "AUTO",
-        generate_request_id=False,
-        route_config={"virtual_hosts": [{"name": "v", "domains": ["*"], "routes": routes}]},
-        http_filters=[*wasm_filters(), router],
+        generate_request_id=bool(SERVICES) and ROLE == "edge",
+        route_config={"virtual_hosts": hosts},
+        http_filters=[*jwt_filters(), *wasm_filters(), router],
         **fields,
     )
 
@@ -176,14 +206,14 @@ def tunnel_protocol() -> Json:
     return {f"envoy.extensions.{kind}": config}
 
 
-def cluster() -> Json:
-    endpoints: list[Json] = [{"lb_endpoints": [{"endpoint": address(os.environ["FB_UPSTREAM"])}]}]
+def cluster(name: str, upstream: str) -> Json:
+    endpoints: list[Json] = [{"lb_endpoints": [{"endpoint": address(upstream)}]}]
     limits = dict.fromkeys(("max_connections", "max_pending_requests", "max_requests"), 20000)
     result: Json = {
-        "name": "u",
+        "name": name,
         "type": "STATIC",
         "connect_timeout": "5s",
-        "load_assignment": {"cluster_name": "u", "endpoints": endpoints},
+        "load_assignment": {"cluster_name": name, "endpoints": endpoints},
         "circuit_breakers": {"thresholds": [limits]},
     }
     if BACKUP:
@@ -200,7 +230,9 @@ def cluster() -> Json:
 
 
 def main() -> None:
-    resources = {"listeners": [listener()], "clusters": [cluster()]}
+    upstreams = SERVICES if SERVICES and ROLE != "gwa" else {"u": os.environ["FB_UPSTREAM"]}
+    clusters = [cluster(name, upstream) for name, upstream in upstreams.items()]
+    resources = {"listeners": [listener()], "clusters": clusters}
     bootstrap = {"static_resources": resources, "node": {"id": "n", "cluster": "c"}}
     print(json.dumps(bootstrap, indent=1))
 

@@ -28,10 +28,30 @@ if [ -n "${FB_UPSTREAM2:-}" ]; then
   failover+=("server s2 $FB_UPSTREAM2 $server_options backup" "option redispatch 1" "retries 3")
 fi
 
+global=("maxconn 8000") frontend=("default_backend u") backends=()
+if [ -n "${FB_SERVICES:-}" ]; then
+  # Idle connections need no second descriptor, so the limit on open files may be lower.
+  global=("maxconn 12000" "no strict-limits" "log stdout format raw local0")
+  frontend=("log global" "option httplog" "timeout http-keep-alive 2m")
+  frontend+=("use_backend %[base,map_beg($FB_WORK/routes.map)]")
+  if [ "$FB_ROLE" = edge ]; then
+    frontend+=("http-request set-header X-Forwarded-Proto https")
+    frontend+=("unique-id-format %[uuid()]" "unique-id-header X-Request-ID")
+  fi
+  while read -r host endpoint; do
+    if [ "$FB_ROLE" = gwa ]; then
+      echo "$host/api/ u"
+    else
+      echo "$host/api/ $host"
+      backends+=("backend $host" "$reuse" "server s1 $endpoint")
+    fi
+  done < "$FB_SERVICES" > "$FB_WORK/routes.map"
+fi
+
 cat > "$FB_WORK/haproxy.cfg" <<CONFIG
 global
   nbthread 1
-  maxconn 8000
+$(printf '  %s\n' "${global[@]}")
   tune.h2.initial-window-size 4194304
 defaults
   mode $mode
@@ -42,10 +62,10 @@ defaults
 frontend f
   bind $FB_LISTEN backlog 4096 $bind_options
   $forwarded
-  default_backend u
+$(printf '  %s\n' "${frontend[@]}")
 backend u
   $reuse
   server s1 $FB_UPSTREAM $server_options
-$(printf '  %s\n' "${failover[@]}")
+$(printf '  %s\n' "${failover[@]}" "${backends[@]}")
 CONFIG
 exec haproxy -db -f "$FB_WORK/haproxy.cfg"

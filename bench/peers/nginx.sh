@@ -39,26 +39,48 @@ main="user root; worker_processes 1; daemon off;
 pid $FB_WORK/nginx.pid; error_log $FB_WORK/error.log warn;
 worker_rlimit_nofile 65536; events { worker_connections 16384; }"
 
+log=off
+if [ -n "${FB_SERVICES:-}" ]; then
+  log="/dev/stdout combined buffer=32k flush=200ms"
+  forwarded+=" proxy_set_header Host \$host;"
+  [ "$FB_ROLE" != edge ] ||
+    forwarded+=" proxy_set_header X-Forwarded-Proto https; proxy_set_header X-Request-ID \$request_id;"
+fi
+
+# One server and one upstream for each service.
+services_config() {
+  local host endpoint upstream=u
+  echo "server_names_hash_max_size 8192; server_names_hash_bucket_size 128;"
+  while read -r host endpoint; do
+    if [ "$FB_ROLE" != gwa ]; then
+      upstream=$host
+      echo "upstream $host { server $endpoint; keepalive 64; keepalive_requests 100000000; }"
+    fi
+    echo "server { listen $FB_LISTEN; server_name $host;"
+    echo "  location /api/ { proxy_pass $scheme://$upstream; } }"
+  done < "$FB_SERVICES"
+}
+
 http_config() {
   cat <<CONFIG
 $main
 http {
-  access_log off;
+  access_log $log;
 $(for kind in client_body proxy fastcgi uwsgi scgi; do echo "  ${kind}_temp_path $FB_WORK/$kind;"; done)
   tcp_nodelay on; keepalive_requests 100000000;
   upstream u {
     server $FB_UPSTREAM $server_options; $backup
     keepalive 256; keepalive_requests 100000000;
   }
+  $tls
+  proxy_http_version 1.1; proxy_set_header Connection "";
+  proxy_buffering on; proxy_max_temp_file_size 0; client_body_buffer_size 128k;
+  $forwarded $retries
   server {
     listen $FB_LISTEN $listen_options backlog=4096;
-    $tls
-    location / {
-      proxy_pass $scheme://u; proxy_http_version 1.1; proxy_set_header Connection "";
-      proxy_buffering on; proxy_max_temp_file_size 0;
-      $forwarded $retries
-    }
+    location / { proxy_pass $scheme://u; }
   }
+$([ -z "${FB_SERVICES:-}" ] || services_config)
 }
 CONFIG
 }

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from kit import processes
-from kit.cases import edge
+from kit.federation import HOST
 from kit.results import log
 
 from training import origins, sites
@@ -120,7 +120,7 @@ def _send_datagrams(address: str, count: int) -> None:
 
 
 def _call_edge() -> None:
-    target = [f"--connect-to={sites.SERVER.host}:{sites.EDGE_PORT}", f"https://{edge.HOST}/"]
+    target = [f"--connect-to={sites.SERVER.host}:{sites.EDGE_PORT}", f"https://{HOST}/"]
     _wait_for("the edge gateway", lambda: _succeeds(1, *target))
     for clients in (HTTP1, HTTP2):
         _load(2 * REQUESTS, *clients, *target)

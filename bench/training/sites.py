@@ -127,7 +127,8 @@ def _start_agent(servers: Servers, cluster: Cluster) -> str:
     services.append(_service("origin", [edge_port]) | {"export": False})
     certificates = servers.directory / "certificates"
     processes.require([Path(__file__).parent.with_name("certificates.sh"), certificates])
-    objects = edge.write_gateway(servers, certificates, EDGE_PORT)
+    routed = [federation.origin_service(f"{cluster.host}:{origins.PORTS['http']}")]
+    objects = edge.write_gateway(servers, certificates, EDGE_PORT, routed)
     return federation.start_agent(servers, cluster.name, services, edge=objects)
 
 

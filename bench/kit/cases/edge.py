@@ -3,21 +3,20 @@
 import os
 import shutil
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
 from kit import federation, network, peers, turns
+from kit.federation import HOST, Service
 from kit.options import Effort, Options
 from kit.processes import LOAD_CORE, PEER_CORE, Command, Group, Process, capture
 from kit.results import Row, Rows, log, per, record
 from kit.schedule import Quiet
 from kit.usage import CpuMeter, memory_mb
 
-# The name in the certificate b.crt.
-HOST = "gw-b.test"
 # The client offers nothing else, so every proxy does the same cryptography.
 CIPHER, KEY_EXCHANGE = "TLS_AES_128_GCM_SHA256", "X25519"
 BODY_BYTES = 1024
@@ -54,10 +53,11 @@ def run(options: Options, work: Path, quiet: Quiet) -> Rows:
         for name, variable in federation.BINARIES.items():
             listen = addresses.pop()
             if binary := os.environ.get(variable):
-                edge = rialto(name, Path(binary).resolve(), work, listen, origin)
+                services = [federation.origin_service(origin)]
+                edge = rialto(name, Path(binary).resolve(), work, listen, services)
                 proxies[name] = Proxy(listen, stack.enter_context(edge))
         for peer, address in zip(peers.EDGE, addresses, strict=True):
-            if shutil.which(os.environ.get(f"{peer.name.upper()}_BIN", peer.name)):
+            if peers.is_installed(peer):
                 launch = partial(_start_peer, peer, work, address, origin)
                 proxies[peer.name] = Proxy(address, launch)
             else:
@@ -106,8 +106,8 @@ def rialto(
     binary: Path,
     work: Path,
     listen: str,
-    origin: str,
-    annotations: Mapping[str, str] | None = None,
+    services: Sequence[Service],
+    gateway_settings: Mapping[str, str] | None = None,
     **settings: object,
 ) -> Iterator[Launcher]:
     """Runs a control plane node and an agent, from which each edge process gets its Gateway."""
@@ -115,17 +115,17 @@ def rialto(
     shutil.rmtree(directory, ignore_errors=True)
     directory.mkdir()
     host, _, port = listen.rpartition(":")
-    service = federation.origin_service(origin)
+    registry = [it.entry() for it in services]
     # They run from a copy, because pages shared with them would lower the edge's measured memory.
     with federation.Servers(Path(shutil.copy(binary, directory)), directory) as servers:
         _, admin = federation.start_node(servers)
         federation.add_cluster(servers, admin, "bench", "bench")
-        edge = write_gateway(servers, work / "certs", int(port), annotations)
+        edge = write_gateway(servers, work / "certs", int(port), services, gateway_settings)
         config = {
             "id": "edge",
             "gateway": "bench/edge",
             "dataFolder": str(directory / "edge"),
-            "agentSocket": federation.start_agent(servers, "bench", [service], edge=edge),
+            "agentSocket": federation.start_agent(servers, "bench", registry, edge=edge),
             "addresses": [host],
             "tunnel": {"source": host},
             "admin": federation.ANY_PORT,
@@ -148,9 +148,10 @@ def write_gateway(
     servers: federation.Servers,
     certificates: Path,
     port: int,
-    annotations: Mapping[str, str] | None = None,
+    services: Sequence[Service],
+    settings: Mapping[str, str] | None = None,
 ) -> dict[str, str]:
-    """Writes the Gateway, its route and its certificate, and returns the agent's `edge` section."""
+    """Writes the Gateway, its routes and certificate, and returns the agent's `edge` section."""
     objects, secrets = servers.directory / "objects", servers.directory / "tls"
     secret = secrets / "bench" / "certificate"
     objects.mkdir()
@@ -159,22 +160,14 @@ def write_gateway(
         shutil.copy(certificates / f"b.{suffix}", secret / f"tls.{suffix}")
     tls = {"certificateRefs": [{"name": secret.name}]}
     listener = {"name": "https", "port": port, "protocol": "HTTPS", "tls": tls}
-    rule = {"backendRefs": [{"name": "origin", "port": 80}]}
-    for kind, spec in (
-        ("Gateway", {"gatewayClassName": "rialto", "listeners": [listener]}),
-        (
-            "HTTPRoute",
-            {"parentRefs": [{"name": "edge"}], "hostnames": [HOST], "rules": [rule]},
-        ),
-    ):
-        own = annotations if kind == "HTTPRoute" else None
-        document = {
-            "apiVersion": "gateway.networking.k8s.io/v1",
-            "kind": kind,
-            "metadata": {"namespace": "bench", "name": "edge", "annotations": own or {}},
-            "spec": spec,
-        }
-        servers.write(f"{objects.name}/{kind}.yaml", document)
+    annotations = {f"edge.rialto.dev/{key}": value for key, value in (settings or {}).items()}
+    spec = {"gatewayClassName": "rialto", "listeners": [listener]}
+    gateway = federation.gateway_object("Gateway", "edge", spec, annotations=annotations)
+    routes = [
+        it.route({"name": it.name, "port": 80}, parentRefs=[{"name": "edge"}], hostnames=[it.host])
+        for it in services
+    ]
+    servers.write_all(f"{objects.name}/edge.yaml", [gateway, *routes])
     return {"objects": str(objects), "certificates": str(secrets)}
 
 

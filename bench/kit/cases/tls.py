@@ -6,7 +6,8 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from kit import federation, network, tools, turns
-from kit.cases.edge import BODY_BYTES, CIPHER, HOST
+from kit.cases.edge import BODY_BYTES, CIPHER
+from kit.federation import HOST
 from kit.loopback import CLIENTS, READY_SECONDS, REFERENCE, SETTLE_SECONDS, Gateways
 from kit.options import Options
 from kit.peers import Target
@@ -122,7 +123,7 @@ def _start_gateways(stack: ExitStack, binary: Path, work: Path, origin: str) -> 
         "caFile": str(certificates / "ca.pem"),
         "trustDomain": "cluster-a.test",
     }
-    service = federation.origin_service(origin) | {"export": True}
+    service = federation.origin_service(origin).entry() | {"export": True}
     backend_tls = _write_policy(gateways.servers, certificates)
     gateways.start("source", [], {}, callerTls=caller_tls)
     gateways.start("destination", [service], {"backendTls": backend_tls})

@@ -10,7 +10,7 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from kit import loopback, network, peers, tools
+from kit import federation, loopback, network, peers, tools
 from kit.cases import edge
 from kit.options import Options
 from kit.peers import Target
@@ -131,10 +131,10 @@ def _start_edges(stack: ExitStack, group: Group, work: Path, setup: Setup) -> di
     edges = {"envoy": Target(theirs, [envoy.pid])}
     if binary := os.environ.get("RIALTO_BIN"):
         name = f"filter-rialto{setup.suffix}"
-        filters = json.dumps(setup.filters)
-        annotations = {"edge.rialto.dev/wasm-filters": filters} if setup.filters else {}
+        filters = {"wasm-filters": json.dumps(setup.filters)} if setup.filters else {}
         program, settings = Path(binary).resolve(), _gateway_settings(setup)
-        launcher = edge.rialto(name, program, work, ours, setup.origin, annotations, **settings)
+        services = [federation.origin_service(setup.origin)]
+        launcher = edge.rialto(name, program, work, ours, services, filters, **settings)
         edges["rialto"] = Target(ours, [stack.enter_context(launcher)(group).pid])
     return edges
 
@@ -144,7 +144,7 @@ def _h2load(scheme: str, address: str, requests: int) -> Command:
         *("h2load", "--h1", f"--connect-to={address}", f"--header=x-tenant: {TENANT}"),
         *(f"--requests={requests}", f"--clients={min(requests, loopback.CLIENTS)}"),
         *(f"--tls13-ciphers={edge.CIPHER}", f"--groups={edge.KEY_EXCHANGE}"),
-        f"{scheme}://{edge.HOST}/",
+        f"{scheme}://{federation.HOST}/",
     ]
 
 
