@@ -1,5 +1,5 @@
 // Layout blocks shared by all pages: panels, notes, errors, empty states and loading skeletons.
-import { Button, Skeleton } from '@mantine/core';
+import { Button } from '@mantine/core';
 import { type ReactNode, useId } from 'react';
 import type { Gap, Level, Problem } from '../api/views';
 import { useStream } from '../live/live';
@@ -159,7 +159,7 @@ export function Loading({ rows = 6, label }: { rows?: number; label: string }) {
   return (
     <div className="panel panel-body stack" role="status" aria-label={`Loading ${label}`}>
       {Array.from({ length: rows }, (_, index) => (
-        <Skeleton key={index} height={20} animate={false} />
+        <div key={index} className="skeleton" />
       ))}
     </div>
   );

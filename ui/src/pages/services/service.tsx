@@ -11,6 +11,7 @@ import { HealthBadge } from '../../components/health-indicators';
 import { MissingReports, Loading, ProblemNote } from '../../components/panel';
 import { PageHeader } from '../../components/shell/shell';
 import { Tabs } from '../../components/tabs';
+import { usePainted } from '../../components/use-painted';
 import { ServiceActions } from '../../resources/dialogs/service-actions';
 import { Explain } from './explain';
 import { useRollout } from '../traffic/rollout';
@@ -45,8 +46,10 @@ export function ServicePageView() {
   const title = `${namespace}/${name}`;
   const { isPending } = useRollout(title);
   const isOther = isPrevious && (data?.row.name !== name || data.row.namespace !== namespace);
+  // The title is painted first, also if the view is cached or arrives within a frame.
+  const isPainted = usePainted();
   // Wait for both the view and the rollout, to avoid a layout shift.
-  const page = isOther || isPending ? undefined : data;
+  const page = isOther || isPending || !isPainted ? undefined : data;
   const level = page?.row.level ?? 'unknown';
   const setAct = (next: typeof act) =>
     void navigate({ search: (search) => ({ ...search, act: next }), replace: true });
