@@ -36,6 +36,12 @@ pub fn prefetched<F: Future>(mut future: Pin<&mut F>) -> impl Future<Output = F:
     })
 }
 
+/// Keeps a large step out of the future that awaits it, so that an idle connection has no memory
+/// for it. Allocating first lets the compiler build the future in place.
+pub fn boxed<F: Future>(step: impl FnOnce() -> F) -> Pin<Box<F>> {
+    Box::into_pin(Box::write(Box::new_uninit(), step()))
+}
+
 /// For a step that few calls take. Unlike `Box::pin`, it also keeps the step's code and stack frame
 /// out of the future that awaits it.
 #[cold]

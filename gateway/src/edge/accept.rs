@@ -6,6 +6,7 @@ use std::rc::Rc;
 
 use futures::future::LocalBoxFuture;
 use rialto_gateway_io::memory::MemoryBudget;
+use rialto_gateway_io::prefetch::boxed;
 use rialto_gateway_io::socket::tls::SocketTls;
 use rialto_gateway_io::socket::{peek_until, reset_on_drop};
 use rialto_routing::edge;
@@ -71,7 +72,7 @@ async fn serve_connection(http: Rc<HttpContext>, mut client: Downstream, _guard:
     };
     match accepted.unwrap_or(Err(AcceptFailure::Refused("handshake_timeout"))) {
         Ok(accepted) if accepted.backend.is_some() => {
-            tcp::outbound::serve(shared, client, None, Some(&accepted)).await;
+            boxed(|| tcp::outbound::serve(shared, client, None, Some(&accepted))).await;
         }
         Ok(accepted) => http::outbound::serve(&http, client, Some(Rc::new(accepted))).await,
         Err(AcceptFailure::Closed) => {}

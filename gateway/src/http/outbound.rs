@@ -12,7 +12,7 @@ use rialto_gateway_http::chunks::Chunks;
 use rialto_gateway_http::error::CodecError;
 use rialto_gateway_http::head::RequestHead;
 use rialto_gateway_io::clock;
-use rialto_gateway_io::prefetch::prefetched;
+use rialto_gateway_io::prefetch::{boxed, prefetched, rarely};
 use rialto_gateway_io::socket::ResetGuard;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
@@ -57,7 +57,7 @@ pub(crate) async fn serve(
         };
         let sink = ClientSink::new(writer, http.limits.get().half_close_timeout).with_tls(tls);
         let mut client = ClientHandler::new(http, downstream, first.as_deref(), source, sink);
-        prefetched(pin!(serve_requests(&mut client))).await
+        serve_requests(&mut client).await
     };
     guard.is_complete = !matches!(action, ConnectionAction::Close(CloseMode::Reset));
     drop(guard);
@@ -71,9 +71,9 @@ pub(crate) async fn serve(
     match action {
         // For a reset, the guard has already set the socket option.
         ConnectionAction::Close(CloseMode::Clean | CloseMode::Reset) => {}
-        ConnectionAction::Close(CloseMode::Linger) => linger(incoming.stream, http).await,
+        ConnectionAction::Close(CloseMode::Linger) => boxed(|| linger(incoming.stream, http)).await,
         ConnectionAction::ServeHttp2(prefix) => {
-            http2::server::serve(http, incoming, first, prefix).await
+            boxed(|| http2::server::serve(http, incoming, first, prefix)).await
         }
     }
 }
@@ -121,9 +121,11 @@ async fn serve_requests(client: &mut TcpClient<'_>) -> ConnectionAction {
         client.sink.expect_response();
         let close = match next_request(client, &mut idle).await {
             Ok(ClientInput::Closed) => Some(CloseMode::Clean),
-            Ok(ClientInput::Request(ref head)) => client.serve_request(head, &mut idle.alarm).await,
+            Ok(ClientInput::Request(ref head)) => {
+                prefetched(boxed(|| client.serve_request(head, &mut idle.alarm)).as_mut()).await
+            }
             Ok(ClientInput::Http2(prefix)) => return ConnectionAction::ServeHttp2(prefix),
-            Err(reply) => Some(client.reject_head(reply).await),
+            Err(reply) => Some(rarely(|| client.reject_head(reply)).await),
         };
         if let Some(close) = close {
             return ConnectionAction::Close(close);

@@ -5,7 +5,7 @@ use std::pin::pin;
 use std::rc::Rc;
 
 use futures::future::LocalBoxFuture;
-use rialto_gateway_io::prefetch::{prefetched, rarely};
+use rialto_gateway_io::prefetch::{boxed, prefetched, rarely};
 use rialto_gateway_io::socket::reset_on_drop;
 use rialto_gateway_tunnel::header::{
     self, FirstHeader, RefusalCode, RelayHeader, StreamMode, StreamRefusal,
@@ -101,7 +101,7 @@ impl Worker {
                 DetectedProtocol::Tcp => None,
                 DetectedProtocol::Undecided(detection) => Some(&**detection),
             };
-            let returned = tcp::outbound::serve(shared, client, detection, None).await;
+            let returned = boxed(|| tcp::outbound::serve(shared, client, detection, None)).await;
             let Some(returned) = returned else { return };
             client = returned;
             protocol = detector.wait_for_client(shared, &client).await;
