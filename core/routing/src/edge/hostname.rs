@@ -2,7 +2,6 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::iter;
 
 use crate::normalize;
 
@@ -28,30 +27,37 @@ pub(super) fn canonical(authority: &str) -> Cow<'_, str> {
     Cow::Borrowed(name)
 }
 
-/// Values by hostname pattern. A lookup costs one search for each label of the name.
+/// Values by hostname pattern. If there are wildcards, a lookup costs one search for each label of
+/// the name.
 #[derive(Debug)]
 pub(super) struct HostMap<T> {
-    /// A wildcard's key lacks the `*`, so that it is a suffix of the names that it matches.
-    entries: BTreeMap<String, T>,
+    names: BTreeMap<String, T>,
+    /// A key lacks the `*`, so that it is a suffix of the names that it matches.
+    wildcards: BTreeMap<String, T>,
+    /// Not an empty key: on some processors, `memcmp` is very slow with an empty string.
+    any: Option<T>,
 }
 
 impl<T> Default for HostMap<T> {
     fn default() -> Self {
-        Self { entries: BTreeMap::new() }
+        Self { names: BTreeMap::new(), wildcards: BTreeMap::new(), any: None }
     }
 }
 
 impl<T> HostMap<T> {
     pub(super) fn insert(&mut self, pattern: &str, value: T) {
-        self.entries.insert(pattern.strip_prefix('*').unwrap_or(pattern).into(), value);
+        match pattern.strip_prefix('*').unwrap_or(pattern) {
+            "" => self.any.replace(value),
+            suffix if suffix.starts_with('.') => self.wildcards.insert(suffix.into(), value),
+            name => self.names.insert(name.into(), value),
+        };
     }
 
     /// The values whose pattern matches a [`canonical`] name, the most specific first.
     pub(super) fn matching<'a>(&'a self, name: &str) -> impl Iterator<Item = &'a T> + Clone {
-        let exact = Some(name).filter(|name| !name.is_empty() && !name.starts_with('.'));
-        let dots = name.match_indices('.').filter(|(at, _)| *at > 0);
-        let suffixes = dots.map(move |(at, _)| &name[at..]);
-        let keys = exact.into_iter().chain(suffixes).chain(iter::once(""));
-        keys.filter_map(move |key| self.entries.get(key))
+        let labels = if self.wildcards.is_empty() { "" } else { name };
+        let dots = labels.match_indices('.').filter(|(at, _)| *at > 0);
+        let wildcards = dots.filter_map(move |(at, _)| self.wildcards.get(&name[at..]));
+        self.names.get(name).into_iter().chain(wildcards).chain(&self.any)
     }
 }

@@ -2,7 +2,6 @@
 
 use std::borrow::Borrow;
 use std::collections::BTreeMap;
-use std::iter;
 use std::sync::Arc;
 
 use rialto_types::edge::{BackendTarget, EdgeBackend, EdgeMirror, EdgeRule, RuleGuards};
@@ -92,9 +91,10 @@ fn with_filters(rule: &RouteRule, later: &[HttpFilter]) -> RouteRule {
 #[derive(Debug, Default)]
 pub(super) struct VirtualHost {
     pub(super) rules: Vec<usize>,
-    /// Exact and prefix matches by their path without a trailing slash. The key of regular
-    /// expressions and of rules for all paths is empty.
+    /// Exact and prefix matches by their path without a trailing slash.
     by_path: BTreeMap<String, Vec<usize>>,
+    /// Regular expressions, and rules for `/` or for all paths.
+    without_key: Vec<usize>,
     key_bytes_max: usize,
 }
 
@@ -108,7 +108,10 @@ impl VirtualHost {
             let path = path.filter(|path| path.kind != PathMatchKind::RegularExpression);
             let key = path.map_or("", |path| path.value.trim_end_matches('/'));
             host.rules.push(index);
-            host.by_path.entry(key.into()).or_default().push(index);
+            match key {
+                "" => host.without_key.push(index),
+                key => host.by_path.entry(key.into()).or_default().push(index),
+            }
             host.key_bytes_max = host.key_bytes_max.max(key.len());
         }
         host
@@ -117,10 +120,11 @@ impl VirtualHost {
     /// The rules that may match the path as it was sent. Those that do are in order of precedence,
     /// because an exact match has the longest key and longer prefixes go first.
     pub(super) fn candidates(&self, path: &str) -> impl Iterator<Item = usize> + Clone {
-        let whole = Some(path).filter(|path| !path.is_empty());
-        let parents = path.rmatch_indices('/').filter(|(at, _)| *at > 0);
-        let keys = whole.into_iter().chain(parents.map(move |(at, _)| &path[..at]));
-        let keys = keys.filter(move |key| key.len() <= self.key_bytes_max).chain(iter::once(""));
-        keys.filter_map(move |key| self.by_path.get(key)).flatten().copied()
+        let start = &path.as_bytes()[..path.len().min(self.key_bytes_max + 1)];
+        let parents = (1..start.len()).rev().filter(move |at| start[*at] == b'/');
+        let whole = Some(path.len()).filter(|end| (1..=self.key_bytes_max).contains(end));
+        let keys = whole.into_iter().chain(parents).map(move |end| &path[..end]);
+        let keyed = keys.filter_map(move |key| self.by_path.get(key)).flatten();
+        keyed.chain(&self.without_key).copied()
     }
 }
