@@ -41,9 +41,9 @@ pub const HTTP1_LINGER_PAUSE_MAX: Duration = Duration::from_secs(5);
 pub const ENDPOINT_CONNECT_TIME_MAX: Duration = Duration::from_millis(1_200);
 /// The lists of headers that a thread keeps for reuse, and their length. Few messages have more.
 pub(crate) const HTTP_POOLED_HEADER_LISTS_MAX: usize = 128;
-pub(crate) const HTTP_POOLED_HEADERS: usize = 24;
+pub(crate) const HTTP_POOLED_HEADERS: usize = 48;
 /// The room that the first edit of a head reserves. It holds the forwarding or the trace headers.
-pub(crate) const HTTP_HEAD_EDIT_BYTES: usize = 256;
+pub(crate) const HTTP_HEAD_EDIT_BYTES: usize = 512;
 
 // HTTP/2
 

@@ -1,6 +1,7 @@
 //! The headers with which an edge tells a service about the client. The edge replaces them and
 //! never appends, so a service can trust whichever entry it reads.
 
+use std::fmt::Write as _;
 use std::net::IpAddr;
 
 use rialto_routing::normalize::is_same_header;
@@ -51,7 +52,8 @@ pub(super) fn ensure_request_id(head: &mut RequestHead) -> String {
         return String::from_utf8_lossy(&id[..id.len().min(limits::EDGE_REQUEST_ID_BYTES_MAX)])
             .into();
     }
-    let id = format!("{:032x}", rand::random::<u128>());
+    let mut id = String::with_capacity(32);
+    write!(id, "{:032x}", rand::random::<u128>()).expect("a String takes all");
     head.add_header(NAME, id.as_bytes());
     id
 }

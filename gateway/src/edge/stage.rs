@@ -42,7 +42,8 @@ impl Stage for EdgeClient {
             return Err(RequestAbort::Route(health_response(view, tables, &request.http.shared)));
         }
         let host = host_of(received).ok_or(CodecError::HostMissing)?;
-        record(flow).host = Some(host.to_owned());
+        // It already holds the server name, which is usually the same.
+        host.clone_into(record(flow).host.get_or_insert_default());
         view.admit_request(address).map_err(rate_limited)?;
         check_hops(received)?;
         advertise_http3(view, self.port, host, request);
@@ -57,7 +58,7 @@ impl Stage for EdgeClient {
             forwarded::ensure_request_id(head)
         }));
         let head = request.head;
-        let headers: Vec<_> = head.headers().end_to_end().collect();
+        let headers = head.headers().collect_end_to_end();
         let http = http_request(head, &headers);
         let connection = EdgeConnection { client: Some(address), ..self.connection() };
         let decision =
@@ -106,7 +107,7 @@ impl Stage for EdgeClient {
         forwarded::ensure_request_id(&mut head);
         let certificate = self.certificate(EdgeView::of(tables)).map_err(revocation)?;
         certificate.inspect(|it| head.add_header(CALLER_HEADER, it.as_bytes()));
-        let headers: Vec<_> = head.headers().end_to_end().collect();
+        let headers = head.headers().collect_end_to_end();
         let http = http_request(&head, &headers);
         let backend = Destination { service, port };
         let router = &EdgeView::of(tables).router;

@@ -216,9 +216,20 @@ impl HeaderList {
 
     /// The names and values of the headers that are forwarded.
     pub fn end_to_end(&self) -> impl Iterator<Item = (&str, &[u8])> {
+        self.forwarded().filter_map(|(name, value)| Some((std::str::from_utf8(name).ok()?, value)))
+    }
+
+    /// Like `collect`, but allocates once.
+    pub fn collect_end_to_end(&self) -> Vec<(&str, &[u8])> {
+        let mut headers = Vec::with_capacity(self.count());
+        headers.extend(self.end_to_end());
+        headers
+    }
+
+    fn forwarded(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
         self.iter()
             .filter(|(kind, _, _)| !matches!(kind, HeaderKind::HopByHop | HeaderKind::Connection))
-            .filter_map(|(_, name, value)| Some((std::str::from_utf8(name).ok()?, value)))
+            .map(|(_, name, value)| (name, value))
     }
 
     pub(super) fn of_kind(&self, wanted: HeaderKind) -> impl Iterator<Item = &[u8]> {
@@ -228,7 +239,8 @@ impl HeaderList {
 
     /// The forwarded values of a header.
     pub fn values<'a>(&'a self, wanted: &'a str) -> impl Iterator<Item = &'a [u8]> {
-        let named = self.end_to_end().filter(|(name, _)| name.eq_ignore_ascii_case(wanted));
+        let named =
+            self.forwarded().filter(|(name, _)| name.eq_ignore_ascii_case(wanted.as_bytes()));
         named.map(|(_, value)| value)
     }
 

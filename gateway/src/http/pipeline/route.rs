@@ -61,7 +61,7 @@ pub(super) fn headers_for_routes<'a>(
     if !snapshot.routes.contains_key(service) && !snapshot.traffic.contains_key(service) {
         return Vec::new();
     }
-    head.headers().end_to_end().collect()
+    head.headers().collect_end_to_end()
 }
 
 pub(super) fn modify_request(

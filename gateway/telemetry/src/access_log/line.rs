@@ -115,6 +115,7 @@ impl<'a> ObjectWriter<'a> {
         self.out.push(b'}');
     }
 
+    #[inline]
     fn key(&mut self, key: &str) -> &mut Vec<u8> {
         self.out.push(std::mem::replace(&mut self.separator, b','));
         self.out.push(b'"');
@@ -130,7 +131,9 @@ impl<'a> ObjectWriter<'a> {
     fn text(&mut self, key: &str, value: Option<&str>) {
         let Some(value) = value else { return self.null(key) };
         let out = self.key(key);
-        if value.bytes().all(|byte| byte >= b' ' && byte != b'"' && byte != b'\\') {
+        // Without an early exit, the compiler checks many bytes at once.
+        let is_plain = |byte| (byte >= b' ') & (byte != b'"') & (byte != b'\\');
+        if value.bytes().fold(true, |all, byte| all & is_plain(byte)) {
             out.push(b'"');
             out.extend_from_slice(value.as_bytes());
             out.push(b'"');
