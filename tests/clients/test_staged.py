@@ -153,7 +153,8 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
             thread.start()
             stack.callback(thread.join)
         stack.callback(stop.set)
-        wait_for("a baseline", lambda: len(site.callers["flaky", "east"].calls) > 100)
+        # These calls outlast failback, in which the other cluster serves some of a new service's.
+        wait_for("a baseline", lambda: len(site.callers["flaky", "east"].calls) > 200)
         for service, objects in CHANGES.items():
             accepts = ["--accept-denied"] if service == "accepted" else []
             site.began[service] = time.monotonic()
