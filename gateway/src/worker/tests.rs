@@ -44,6 +44,15 @@ pub(crate) mod revocation;
 
 pub(crate) const PORT: u16 = 9080;
 
+#[test]
+fn an_idle_connection_has_no_room_for_a_request() {
+    fn future_bytes<A, B, F: Future>(_: impl Fn(A, B) -> F) -> usize {
+        size_of::<F>()
+    }
+    let bytes = future_bytes(Worker::serve_workload);
+    assert!(bytes < 8 * 1024, "a connection's task has {bytes} bytes; box its largest step");
+}
+
 #[tokio::test]
 async fn a_flow_reaches_the_other_cluster_and_half_closes() {
     local(async {
