@@ -11,6 +11,7 @@ import yaml
 
 from clients import wasm
 from harness.federation import Json
+from harness.processes import wait_for
 from manual.pages import DOCS, ROOT
 from manual.reader import Reader, commands
 from manual.servers import Server, Site, running_site
@@ -67,8 +68,8 @@ def test_grow_a_fleet(site: Site) -> None:
     page.run("--token-file hosts.token", on=host.terminal)
     page.wait("sudo -u www-data", has="web-1", on=host.terminal)
     page.wait("rialto check")
+    wait_for("three machines", lambda: page.run("get hosts").count("connected") == 3)
     hosts = page.run("get hosts")
-    assert hosts.count("connected") == 3, hosts
     page.run("--forget-after")
 
     page.values = {"web-1-3f9a12cd": re.findall(r"^web-1-\w+", hosts, re.MULTILINE)[0]}
