@@ -103,7 +103,11 @@ impl RolloutMonitor {
         });
         // Requests older than the rollout went to an earlier version of the backend.
         recent.unanswered = window.pending(of_canary).clear_above(rollout.began_at.age(now));
-        let canary = TrafficCounts { unanswered: recent.unanswered.clone(), ..self.canary.clone() };
+        let mut canary =
+            TrafficCounts { unanswered: recent.unanswered.clone(), ..self.canary.clone() };
+        if let Some(first) = failing_start(rollout, window, of_canary, now) {
+            canary.merge(&first);
+        }
         let unanswered = window.pending(|flow| of_service(flow) && !is_canary(flow));
         let baseline = TrafficCounts { unanswered, ..self.baseline.clone() };
 
@@ -127,6 +131,28 @@ impl RolloutMonitor {
 /// How far back metrics belong to the current step; `None` while the step is still propagating.
 pub(super) fn observed_for(since: Timestamp, now: Timestamp) -> Option<Duration> {
     since.age(now).checked_sub(limits::ROLLOUT_SETTLE_TIME).filter(|over| !over.is_zero())
+}
+
+/// The new backend's requests while the step was propagating, if some failed. Some may be of the
+/// previous step, so successes alone prove nothing.
+fn failing_start(
+    rollout: &RolloutRecord,
+    window: &MetricsWindow,
+    of_canary: impl Fn(&FlowSelector<'_>) -> bool,
+    now: Timestamp,
+) -> Option<TrafficCounts> {
+    let (over, step_age) = (observed_for(rollout.since, now)?, rollout.since.age(now));
+    let has_failures = |it: &TrafficCounts| it.errors + it.refused + it.client_errors > 0;
+    let (mut first, mut was_failing) = (TrafficCounts::default(), false);
+    window.read_new(&mut WindowCursor::default(), of_canary, |_, age, counts| {
+        if (over..step_age).contains(&age) {
+            first.merge(&TrafficCounts { unanswered: Histogram::default(), ..counts });
+        } else if (step_age..step_age + limits::ROLLOUT_SETTLE_TIME).contains(&age) {
+            was_failing |= has_failures(&counts);
+        }
+    });
+    // Gateways may still be reporting the failures of an earlier attempt.
+    (has_failures(&first) && !(was_failing && rollout.step == 1)).then_some(first)
 }
 
 /// The current rates, with the totals of the whole step.

@@ -247,6 +247,30 @@ fn a_step_with_little_traffic_counts_beyond_five_minutes() {
 }
 
 #[test]
+fn failures_in_the_first_seconds_of_a_step_count() {
+    let mut observed = Observed::new("50,100 30s errors<1%");
+    observed.pass(2, &[("reviews-v3", "150 errors=30")]);
+    let seen = observed.pass(4, &[]);
+    let why = "30 of 150 requests failed, against `errors<1%`".into();
+    assert_eq!(observed.next(&seen), NextAction::Propose(RolloutTransition::GoBack { why }));
+}
+
+#[test]
+fn late_reports_of_an_earlier_attempt_do_not_count() {
+    let (plan, failing) = ("50,100 30s errors<1%", [("reviews-v3", "150 errors=30")]);
+    let mut observed = Observed::new(plan);
+    observed.pass(10, &failing);
+    let began = observed.session.state.rollout(&service()).expect("it began").began;
+    let order = RolloutTransition::GoBack { why: "it fails".into() };
+    let parent = service();
+    observed.session.apply(rialto_control::state::Action::SteerRollout { parent, began, order });
+    observed.session.run(&format!("rollout books/reviews reviews-v3 {plan}"));
+    observed.pass(2, &failing);
+    let seen = observed.pass(4, &[("reviews-v3", "10")]);
+    assert_eq!((seen.canary.requests, seen.canary.errors), (10, 0));
+}
+
+#[test]
 fn a_long_step_does_not_dilute_a_new_failure() {
     let mut observed = Observed::new("1,100 1h errors<1%");
     observed.pass(60, &[("reviews-v3", "10000")]);
