@@ -1,4 +1,4 @@
-//! Loads a future's state into the CPU's cache before it is polled.
+//! Keeps futures small, and loads their state into the CPU's cache before they are polled.
 //!
 //! A request has about 9 KB of state, which other requests evict while it waits. Polling then
 //! misses the cache once for each nested future, one after the other. Prefetches run in parallel.
