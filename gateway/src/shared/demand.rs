@@ -21,6 +21,9 @@ pub(crate) struct DemandTracker {
     requested: RefCell<BTreeSet<ServiceName>>,
     /// The clusters that need tunnels; `None` for all.
     clusters: RefCell<Option<BTreeSet<ClusterName>>>,
+    /// Whether the cluster imports on request. Use from before that must not be reported: it would
+    /// import a service that has been exported again since.
+    reports_use: Cell<bool>,
 }
 
 struct ServiceUse {
@@ -45,7 +48,8 @@ impl DemandTracker {
         }
         let was_called = Rc::new(Cell::new(true));
         let call = OpenCall { _was_called: Rc::clone(&was_called) };
-        let first = ServiceUse { was_called, last_use: Instant::now(), is_unreported: true };
+        let is_unreported = self.reports_use.get();
+        let first = ServiceUse { was_called, last_use: Instant::now(), is_unreported };
         services.insert(service.clone(), first);
         let has_grown = self.clusters.borrow_mut().as_mut().is_some_and(|clusters| {
             let before = clusters.len();
@@ -69,7 +73,7 @@ impl DemandTracker {
         let before = services.len();
         services.retain(|_, it| {
             if it.was_called.take() || Rc::strong_count(&it.was_called) > 1 {
-                (it.last_use, it.is_unreported) = (now, true);
+                (it.last_use, it.is_unreported) = (now, self.reports_use.get());
             }
             now < it.last_use + idle_timeout
         });
@@ -96,6 +100,7 @@ impl DemandTracker {
             clusters
         });
         self.clusters.replace(clusters);
+        self.reports_use.set(snapshot.on_demand().is_some_and(|it| it.request_timeout().is_some()));
     }
 
     /// Whether tunnels open on first use.
@@ -119,3 +124,6 @@ impl DemandTracker {
             .collect()
     }
 }
+
+#[cfg(test)]
+mod tests;
