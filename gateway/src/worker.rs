@@ -74,7 +74,7 @@ pub(crate) struct Worker {
     frontend: Option<&'static dyn Frontend>,
     pub(crate) listeners: RefCell<IngressListeners>,
     streams: TaskPool<InboundStream>,
-    clients: TaskPool<(Downstream, FlowGuard)>,
+    clients: TaskPool<(Box<Downstream>, FlowGuard)>,
     detector: detect::ProtocolDetector,
     /// Makes `run` send a health summary to the peers immediately.
     summary_due: Notify,

@@ -74,7 +74,9 @@ async fn serve_connection(http: Rc<HttpContext>, mut client: Downstream, _guard:
         Ok(accepted) if accepted.backend.is_some() => {
             boxed(|| tcp::outbound::serve(shared, client, None, Some(&accepted))).await;
         }
-        Ok(accepted) => http::outbound::serve(&http, client, Some(Rc::new(accepted))).await,
+        Ok(accepted) => {
+            http::outbound::serve(&http, Box::new(client), Some(Rc::new(accepted))).await;
+        }
         Err(AcceptFailure::Closed) => {}
         Err(AcceptFailure::Refused(reason)) => {
             shared.metrics.count_refusal(Side::Near, reason);

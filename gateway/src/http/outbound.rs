@@ -33,7 +33,7 @@ use crate::shared::DrainPhase;
 /// HTTP/2. Each request passes `first` before the other stages.
 pub(crate) async fn serve(
     http: &Rc<HttpContext>,
-    mut incoming: Downstream,
+    mut incoming: Box<Downstream>,
     first: Option<Rc<dyn Stage>>,
 ) {
     let mut guard = ResetGuard::new(&mut incoming.stream);
@@ -73,7 +73,7 @@ pub(crate) async fn serve(
         ConnectionAction::Close(CloseMode::Clean | CloseMode::Reset) => {}
         ConnectionAction::Close(CloseMode::Linger) => boxed(|| linger(incoming.stream, http)).await,
         ConnectionAction::ServeHttp2(prefix) => {
-            boxed(|| http2::server::serve(http, incoming, first, prefix)).await
+            boxed(|| http2::server::serve(http, *incoming, first, prefix)).await
         }
     }
 }

@@ -69,11 +69,13 @@ impl Worker {
         }
         if let Some(tls) = self.caller_tls.clone().filter(|_| client.port == BY_SERVER_NAME) {
             return shared.flows.spawn(async move {
-                tls.serve(&worker.shared, client, async |it| worker.serve_workload(it).await).await;
+                let serve = async |client| worker.serve_workload(Box::new(client)).await;
+                tls.serve(&worker.shared, client, serve).await;
                 drop(guard);
             });
         }
-        self.clients.submit((client, guard), || shared.flows.spawn(worker.serve_clients()));
+        let job = (Box::new(client), guard);
+        self.clients.submit(job, || shared.flows.spawn(worker.serve_clients()));
     }
 
     async fn serve_clients(self: Rc<Self>) {
@@ -82,7 +84,8 @@ impl Worker {
         }
     }
 
-    pub(super) async fn serve_workload(&self, mut client: Downstream) {
+    /// The client is boxed, because each async function that takes it keeps room for two copies.
+    pub(super) async fn serve_workload(&self, mut client: Box<Downstream>) {
         let Self { shared, http, detector, .. } = self;
         // A pooled client looks up no name before its next request, however late that comes.
         let _call = shared.begin_call(&client.service);
@@ -96,14 +99,14 @@ impl Worker {
             let detection = match &protocol {
                 DetectedProtocol::Http => return http::outbound::serve(http, client, None).await,
                 &DetectedProtocol::Rpc(rpc) => {
-                    return rarely(|| http::rpc::serve(http, client, rpc)).await;
+                    return rarely(|| http::rpc::serve(http, *client, rpc)).await;
                 }
                 DetectedProtocol::Tcp => None,
                 DetectedProtocol::Undecided(detection) => Some(&**detection),
             };
-            let returned = boxed(|| tcp::outbound::serve(shared, client, detection, None)).await;
+            let returned = boxed(|| tcp::outbound::serve(shared, *client, detection, None)).await;
             let Some(returned) = returned else { return };
-            client = returned;
+            client = Box::new(returned);
             protocol = detector.wait_for_client(shared, &client).await;
         }
     }

@@ -78,14 +78,14 @@ impl Worker {
                 respond(&client.stream, &tls, self.reply_to_host(&destination, port)).await?;
                 let (service, endpoint, tls) =
                     (destination.service, destination.endpoint, Some(Rc::new(tls)));
-                self.serve_workload(Downstream {
+                self.serve_workload(Box::new(Downstream {
                     service,
                     endpoint,
                     port,
                     tls,
                     identity,
                     ..client
-                })
+                }))
                 .await;
                 Ok(())
             }

@@ -50,7 +50,7 @@ fn an_idle_connection_has_no_room_for_a_request() {
         size_of::<F>()
     }
     let bytes = future_bytes(Worker::serve_workload);
-    assert!(bytes < 8 * 1024, "a connection's task has {bytes} bytes; box its largest step");
+    assert!(bytes < 2 * 1024, "a connection's task has {bytes} bytes; box its largest step");
 }
 
 #[tokio::test]
