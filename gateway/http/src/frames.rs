@@ -13,7 +13,6 @@
 use std::collections::VecDeque;
 
 use bytes::{BufMut, Bytes, BytesMut};
-use rialto_gateway_io::arena;
 
 use super::error::CodecError;
 use crate::limits;
@@ -168,14 +167,6 @@ impl FrameEncoder {
         &mut self.tail
     }
 
-    /// Like [`Self::unframed`], for the first bytes of a message.
-    pub(crate) fn for_head(&mut self, size_hint: usize) -> &mut BytesMut {
-        if self.tail.is_empty() {
-            self.tail = arena::with_capacity(size_hint + END_BYTES_HINT);
-        }
-        self.unframed(size_hint)
-    }
-
     /// `trailers` is a sequence of lines.
     pub fn push_end(&mut self, trailers: &[u8]) {
         let buffer = self.unframed(HEADER_BYTES + trailers.len());
@@ -220,7 +211,6 @@ impl FrameEncoder {
             self.chunk_bytes += chunk.len();
             self.chunks.push_back(chunk);
         }
-        // `reserve` would turn a piece of the arena into a buffer of a whole block's size.
         let extra = (bytes + END_BYTES_HINT).max(self.tail.len());
         let mut grown = BytesMut::with_capacity(self.tail.len() + extra);
         grown.extend_from_slice(&self.tail);

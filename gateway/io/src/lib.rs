@@ -1,6 +1,5 @@
 //! What a gateway's protocols are built on: sockets, buffers, the memory budget, clocks and tasks.
 
-pub mod arena;
 pub mod clock;
 pub mod datagrams;
 pub mod limits;

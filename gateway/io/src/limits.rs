@@ -14,9 +14,8 @@ pub(crate) const UDP_GSO_BYTES_MAX: usize = 1_232;
 /// Reads up to this size are copied out of the worker's buffer. That takes at most a microsecond,
 /// and a dedicated buffer would be mostly empty.
 pub const READ_COPIED_BYTES_MAX: usize = 8 * 1024;
-/// Small buffers are cut from blocks. A block is small, because one long request can hold it.
-pub(crate) const ARENA_BLOCK_BYTES: usize = 4 * 1024;
-pub(crate) const ARENA_PIECE_BYTES_MAX: usize = 1024;
+/// A long queue copies chunks of up to this size.
+pub(crate) const DETACHED_BYTES_MAX: usize = 1024;
 /// Up to this size, copying chunks into one buffer costs less than a vectored send.
 pub(crate) const SEND_JOINED_BYTES_MAX: usize = 2 * 1024;
 /// Chunks that one system call sends: enough for most messages, and for one read of a stream.

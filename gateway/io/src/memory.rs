@@ -147,5 +147,10 @@ impl AsRef<[u8]> for TrackedBuffer {
     }
 }
 
+/// For a queue that can grow long: a small chunk may keep a large buffer allocated.
+pub fn detach(chunk: Bytes) -> Bytes {
+    if chunk.len() > limits::DETACHED_BYTES_MAX { chunk } else { Bytes::copy_from_slice(&chunk) }
+}
+
 #[cfg(test)]
 mod tests;

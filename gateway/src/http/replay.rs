@@ -2,8 +2,7 @@
 
 use bytes::Bytes;
 use rialto_gateway_http::head::RequestHead;
-use rialto_gateway_io::arena;
-use rialto_gateway_io::memory::{MemoryBudget, Reservation};
+use rialto_gateway_io::memory::{self, MemoryBudget, Reservation};
 use smallvec::SmallVec;
 
 use crate::limits;
@@ -27,7 +26,7 @@ impl ReplayBuffer {
         }
         self.bytes += chunk.len();
         let is_first = self.chunks.is_empty();
-        self.chunks.push(if is_first { chunk.clone() } else { arena::detach(chunk.clone()) });
+        self.chunks.push(if is_first { chunk.clone() } else { memory::detach(chunk.clone()) });
         if self.bytes <= limits::REPLAY_BYTES_MAX {
             return;
         }

@@ -5,7 +5,6 @@
 use std::ops::Range;
 
 use bytes::BytesMut;
-use rialto_gateway_io::arena;
 
 use super::error::Violation;
 use super::hpack::{self, HpackDecoder};
@@ -182,7 +181,7 @@ impl HeaderBlock {
     pub fn to_request(&self, has_body: bool) -> Result<BytesMut, Violation> {
         self.check()?;
         let (method, target) = self.method_and_target().ok_or(WRONG_PSEUDO_HEADERS)?;
-        let mut head = arena::with_capacity(self.head_size_hint());
+        let mut head = BytesMut::with_capacity(self.head_size_hint());
         if self.is_websocket() {
             let key = if self.summary.has_websocket_key { b"" } else { WEBSOCKET_KEY };
             for part in [b"GET ", target, b" HTTP/1.1\r\n", WEBSOCKET, key] {

@@ -30,3 +30,11 @@ fn a_slice_keeps_its_whole_buffer_charged() {
     drop(slice);
     assert_eq!(budget.usage().used, 0);
 }
+
+#[test]
+fn a_detached_chunk_releases_its_buffer() {
+    let buffer = Bytes::from(vec![7; 64 * 1024]);
+    let detached = detach(buffer.slice(..5));
+    assert!(buffer.is_unique());
+    assert_eq!(detached, [7; 5][..]);
+}

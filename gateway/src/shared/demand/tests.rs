@@ -4,7 +4,7 @@ use rialto_types::snapshot::NamesEntry;
 use super::*;
 
 fn switch_to(mode: ImportMode, tracker: &DemandTracker) -> Snapshot {
-    let east: ClusterName = "east".parse().unwrap();
+    let east: ClusterName = "east".parse().expect("a name");
     let mut names = NamesEntry::new(east.clone(), None);
     names.imports.mode = mode;
     let snapshot = Snapshot { names: Some(names), ..Snapshot::default() };
@@ -14,7 +14,8 @@ fn switch_to(mode: ImportMode, tracker: &DemandTracker) -> Snapshot {
 
 #[test]
 fn a_call_from_before_imports_on_request_is_reported_only_if_it_is_still_open() {
-    let [ended, open]: [ServiceName; 2] = ["a/ended", "a/open"].map(|it| it.parse().unwrap());
+    let [ended, open]: [ServiceName; 2] =
+        ["a/ended", "a/open"].map(|it| it.parse().expect("a name"));
     for mode in [ImportMode::All, ImportMode::Allowed] {
         let tracker = DemandTracker::default();
         let sweep = || tracker.sweep(Duration::from_secs(300), Instant::now());

@@ -13,7 +13,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use rialto_gateway_io::arena;
+use rialto_gateway_io::memory;
 use rialto_types::format::Format;
 use rialto_types::id::ClusterName;
 use rialto_types::resource::cluster::trust_domain;
@@ -317,7 +317,7 @@ async fn copy(
     let mut chunks = vec![Bytes::new(); CHUNKS_PER_READ];
     while let Some(read) = from.read_chunks(&mut chunks).await? {
         count(chunks[..read].iter().map(Bytes::len).sum());
-        chunks[..read].iter_mut().for_each(|it| *it = arena::detach(std::mem::take(it)));
+        chunks[..read].iter_mut().for_each(|it| *it = memory::detach(std::mem::take(it)));
         to.write_all_chunks(&mut chunks[..read]).await?;
         chunks[..read].fill(Bytes::new());
     }

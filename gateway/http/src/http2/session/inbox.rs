@@ -142,7 +142,7 @@ impl Inbox {
         let flags = Flags { has_body: self.expected == Expected::Body, is_last: false };
         // A small body shares the head's allocation.
         let body_bytes = self.length_left.filter(|it| *it < limits::READ_COPIED_BYTES_MAX as u64);
-        let buffer = self.queue.for_head(block.head_size_hint() + body_bytes.unwrap_or(0) as usize);
+        let buffer = self.queue.unframed(block.head_size_hint() + body_bytes.unwrap_or(0) as usize);
         decode::write_response(status, lines, flags, buffer);
         Ok(())
     }

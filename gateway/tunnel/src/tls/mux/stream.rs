@@ -4,7 +4,6 @@ use std::collections::VecDeque;
 use std::task::Waker;
 
 use bytes::{Bytes, BytesMut};
-use rialto_gateway_io::arena;
 use rialto_gateway_io::waker::WakeBatch;
 
 use super::MuxError;
@@ -279,8 +278,7 @@ impl MuxRecv {
                 joined.extend_from_slice(bytes);
                 *last = joined.freeze();
             }
-            Some(_) => self.chunks.push_back(Bytes::copy_from_slice(bytes)),
-            None => self.chunks.push_back(arena::copy(bytes)),
+            Some(_) | None => self.chunks.push_back(Bytes::copy_from_slice(bytes)),
         }
     }
 
