@@ -26,7 +26,7 @@ check_prerequisites() {
   [ "$("$profdata" merge --version 2>/dev/null | llvm_major)" = "$llvm" ] ||
     fail "llvm-profdata $llvm is missing: run \`rustup component add llvm-tools\`," \
       "or set LLVM_PROFDATA"
-  for program in python3 nginx h2load dig dnsperf openssl; do
+  for program in python3 nm nginx h2load dig dnsperf openssl; do
     command -v "$program" >/dev/null || fail "$program is missing: on Debian, \`make dist\` installs it"
   done
 }
@@ -41,12 +41,10 @@ build() {
     --package rialto --bin rialto --target "$host" --target-dir "$work" -- "${@:2}"
 }
 
-# Packed relocations make the file smaller and take less memory. They need glibc 2.36, and are
-# used only with Rust's own linker, lld, which is the default on x86-64.
-can_pack_relocations() {
-  [ "$host" = x86_64-unknown-linux-gnu ] && [ -d "$tools/gcc-ld" ] &&
-    printf '%s\n' 'glibc 2.36' "$(getconf GNU_LIBC_VERSION)" | sort -VC
-}
+# Rust's own linker, which is the default on x86-64.
+has_lld() { [ "$host" = x86_64-unknown-linux-gnu ] && [ -d "$tools/gcc-ld" ]; }
+
+has_glibc() { printf '%s\n' "glibc $1" "$(getconf GNU_LIBC_VERSION)" | sort -VC; }
 
 check_prerequisites
 # The counters are inserted before link-time optimisation, so this build can skip that work.
@@ -59,8 +57,15 @@ python3 -B bench/train.py "$built" "$profiles"
 # Without --sparse, functions that did not run, such as those for Kubernetes, would count as cold.
 "$profdata" merge --sparse --output "$profiles/all.profdata" "$profiles"/*.profraw
 
-link=()
-! can_pack_relocations || link=('-Clink-arg=-Wl,-z,pack-relative-relocs')
+layout=()
+if has_lld; then
+  # Moves the blocks that never ran out of their functions, and orders the functions by component.
+  layout=(-Cllvm-args={-enable-split-machine-functions,-mfs-psi-cutoff=0}
+    -Cllvm-args=-enable-ext-tsp-block-placement "-Clinker=$PWD/deploy/link_in_order.py")
+  export PROFILES="$profiles" LLVM_PROFDATA="$profdata"
+  # Packed relocations make the file smaller and take less memory.
+  ! has_glibc 2.36 || layout+=('-Clink-arg=-Wl,-z,pack-relative-relocs')
+fi
 # The command line's own code was not optimised in the first build, so its counts do not match.
-build "-Cprofile-use=$profiles/all.profdata" -Cllvm-args=-no-pgo-warn-mismatch "${link[@]}"
+build "-Cprofile-use=$profiles/all.profdata" -Cllvm-args=-no-pgo-warn-mismatch "${layout[@]}"
 install -D "$built" "$output"

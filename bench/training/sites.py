@@ -153,4 +153,5 @@ def _start_cluster(servers: Servers, admin: Client, cluster: Cluster) -> None:
     if cluster == SERVER:
         listener = {"gateway": f"{NAMESPACE}/edge", "addresses": [cluster.host]}
         source = {"source": cluster.host}
+        proxy["accessLog"] = "stdout"
         start_component("edge", tunnel=source, handoverTimeMax="0s", **listener, **proxy)
