@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use futures::stream::BoxStream;
+use rialto_control::compile::problems::ProblemFinder;
 use rialto_control::rbac::Permissions;
 use rialto_control::state::command::{Action, Put};
 use rialto_control::state::{ApplyError, Command, State, Success};
@@ -62,7 +63,7 @@ impl ResourceApi for ResourceService {
     async fn get(&self, user: &UserInfo, key: Key) -> ApiResult<Document> {
         self.node.read_barrier().await?;
         let state = self.node.store.copy();
-        let found = statement_sync::document(&state, &key);
+        let found = statement_sync::document(&state, &key, &mut ProblemFinder::default());
         let found = found.filter(|_| Permissions::of(&state, user).may_read(&state, &key));
         let mut document = found.ok_or_else(|| not_found(&key))?;
         if status::has_live_status(key.kind) {
@@ -109,9 +110,10 @@ impl ResourceApi for ResourceService {
                 Some(resource) => permissions.may_read_version(&state, resource),
                 None => permissions.may_read(&state, key),
             };
+            let mut problems = ProblemFinder::default();
             let document = |key: &Key| match &past {
                 Some(past) => past.get(key),
-                None => statement_sync::document(&state, key),
+                None => statement_sync::document(&state, key, &mut problems),
             };
             let listed = past.as_ref().unwrap_or(&state);
             let mut keys: Vec<Key> = listed

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures::stream::{BoxStream, StreamExt};
+use rialto_control::compile::problems::ProblemFinder;
 use rialto_control::rbac::{Permissions, location_of};
 use rialto_control::state::State;
 use rialto_control::statement_sync;
@@ -228,9 +229,10 @@ impl WatchFilter<'_> {
             let reset = [WatchEvent::Reset(state.revision())];
             return WatchUpdate::Changes(reset.into_iter().chain(pages.flatten()).collect());
         };
+        let mut problems = ProblemFinder::default();
         let event = |key: Key| {
             let visible = may_read(state, &key).then_some(&key);
-            match visible.and_then(|key| statement_sync::document(state, key)) {
+            match visible.and_then(|key| statement_sync::document(state, key, &mut problems)) {
                 Some(document) => Some(WatchEvent::Put(Box::new(document))),
                 None => may_read(before.unwrap_or(state), &key).then_some(WatchEvent::Delete(key)),
             }

@@ -18,7 +18,7 @@ use rialto_types::resource::policy::FailoverOrder;
 use rialto_types::snapshot::{ClusterEntry, FailoverEntry, SnapshotEntry};
 
 use crate::state::catalog::merge::Definition;
-use crate::state::{ClusterView, Reference, State};
+use crate::state::{ClusterView, State};
 
 mod access;
 mod boundary;
@@ -143,8 +143,7 @@ fn check_objects(state: &State, problems: &mut Vec<Problem>) {
 
 /// The objects of a kind that refer to a service, by age and then name. The first wins a conflict.
 fn oldest_first<'a>(state: &'a State, service: &ServiceName, kind: Kind) -> Vec<&'a Resource> {
-    let naming = state.referrers(&Reference::Service(service.clone()));
-    let mut resources: Vec<&Resource> = naming.filter(|it| it.spec.kind() == kind).collect();
+    let mut resources: Vec<&Resource> = state.referrers_of_kind(service, kind).collect();
     resources.retain(|it| it.parents().is_empty() || !external::is_ignored(state, it, service));
     resources.sort_by_key(|resource| age_sort_key(resource));
     resources

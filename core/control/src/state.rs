@@ -410,6 +410,15 @@ impl State {
         self.objects.referrers(reference)
     }
 
+    /// The objects of a namespaced kind that name the service. It does not visit the others.
+    pub(crate) fn referrers_of_kind<'a>(
+        &'a self,
+        service: &ServiceName,
+        kind: Kind,
+    ) -> impl Iterator<Item = &'a Resource> + use<'a> {
+        self.objects.referrers_of_kind(service, kind)
+    }
+
     /// One object, as it was written.
     pub fn resource(&self, key: &Key) -> Option<&Resource> {
         self.objects.get(key)

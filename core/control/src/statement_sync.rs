@@ -12,7 +12,7 @@ use rialto_types::object::{Document, Key};
 use rialto_types::resource::statement::{StatementStatus, StatementVerdict};
 use serde::Deserialize as _;
 
-use crate::compile::problems;
+use crate::compile::problems::ProblemFinder;
 use crate::state::State;
 
 mod batch;
@@ -31,8 +31,8 @@ pub use silence::{AgentObservation, SilenceTracker};
 pub use statuses::{StatusBatch, StatusTracker, keep_served, stored_statuses};
 
 /// An object as the API returns it: with its problems, and with the clusters that state it.
-pub fn document(state: &State, key: &Key) -> Option<Document> {
-    let mut document = problems::with_problems(state, key)?;
+pub fn document(state: &State, key: &Key, problems: &mut ProblemFinder) -> Option<Document> {
+    let mut document = problems.document(state, key)?;
     let of_cluster = |cluster: ClusterName| {
         let (status, _) = state.statement_status(&cluster, key)?;
         Some(stated_by(state.is_silent(&cluster), cluster, status))

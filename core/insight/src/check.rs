@@ -89,7 +89,8 @@ impl CheckedService {
 impl StoredObjects {
     pub fn from_state(state: &State, liveness: &LivenessReport) -> Self {
         let documents = |kind| {
-            state.keys(kind, None).filter_map(|key| problems::with_problems(state, &key)).collect()
+            let mut finder = problems::ProblemFinder::default();
+            state.keys(kind, None).filter_map(|key| finder.document(state, &key)).collect()
         };
         let mut clusters: Vec<Document> = documents(Kind::Cluster);
         for (document, view) in clusters.iter_mut().zip(state.clusters()) {

@@ -1,6 +1,7 @@
 //! The whole list at the start of a watch. Its objects are encoded only as the client reads them,
 //! so a client that stalls does not hold a copy of all of them.
 
+use rialto_control::compile::problems::ProblemFinder;
 use rialto_control::state::State;
 use rialto_control::statement_sync;
 use rialto_types::api::WatchEvent;
@@ -30,7 +31,9 @@ impl Iterator for ListPages {
 
     fn next(&mut self) -> Option<Vec<WatchEvent>> {
         let state = self.state.as_ref()?;
-        let documents = self.keys.by_ref().filter_map(|key| statement_sync::document(state, &key));
+        let mut problems = ProblemFinder::default();
+        let document = |key| statement_sync::document(state, &key, &mut problems);
+        let documents = self.keys.by_ref().filter_map(document);
         let puts = documents.map(|document| WatchEvent::Put(Box::new(document)));
         let mut events: Vec<_> = puts.take(limits::WATCH_PAGE_OBJECTS).collect();
         if !self.has_objects() {

@@ -1,11 +1,11 @@
 //! Finds the parts of one object that cannot take effect, to report on write and in its status.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rialto_types::api::ObjectStatus;
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::ServiceName;
-use rialto_types::object::{Document, Key, Resource, Spec};
+use rialto_types::object::{Document, Key, Kind, Resource, Spec};
 use rialto_types::rbac::{Scope, Subject};
 use rialto_types::resource::validate::FieldError;
 use rialto_types::snapshot::SnapshotEntry;
@@ -14,20 +14,98 @@ use super::{
     Compilation, access, boundary, budget, bypass, compile_failover, external, identities,
     overridden, routes, subsets, traffic, weights,
 };
-use crate::state::{Affects, KindRules, State};
+use crate::state::{Affects, KindRules, Reference, State};
 
-/// An object as the API returns it, with its problems in its status.
-pub fn with_problems(state: &State, key: &Key) -> Option<Document> {
-    let mut document = state.get(key)?;
-    let problems = state.resource(key).map(|resource| find(state, resource)).unwrap_or_default();
-    if !problems.is_empty() {
-        let status = serde_json::to_value(ObjectStatus { problems, stated_by: Vec::new() });
-        document.status = Some(status.expect("text keys only"));
-    }
-    Some(document)
+/// Finds problems in one state. Objects that share a service compile it only once.
+#[derive(Default)]
+pub struct ProblemFinder {
+    compiled: BTreeMap<(Kind, ServiceName), ServiceProblems>,
+}
+
+/// What compiling the routes or policies of one service has found.
+struct ServiceProblems {
+    by_object: BTreeMap<String, Vec<Problem>>,
+    is_too_large: bool,
 }
 
 pub fn find(state: &State, resource: &Resource) -> Vec<Problem> {
+    ProblemFinder::default().find(state, resource)
+}
+
+impl ProblemFinder {
+    /// An object as the API returns it, with its problems in its status.
+    pub fn document(&mut self, state: &State, key: &Key) -> Option<Document> {
+        let mut document = state.get(key)?;
+        let problems = state.resource(key).map(|it| self.find(state, it)).unwrap_or_default();
+        if !problems.is_empty() {
+            let status = serde_json::to_value(ObjectStatus { problems, stated_by: Vec::new() });
+            document.status = Some(status.expect("text keys only"));
+        }
+        Some(document)
+    }
+
+    fn find(&mut self, state: &State, resource: &Resource) -> Vec<Problem> {
+        let mut problems = own_problems(state, resource);
+        let (kind, key) = (resource.spec.kind(), resource.key().to_string());
+        for service in resource.services().filter(|it| !budget::is_closed(state, it)) {
+            let compiled = self.compiled.entry((kind, service.clone()));
+            let found = compiled.or_insert_with(|| ServiceProblems::of(state, kind, &service));
+            let too_large =
+                found.is_too_large.then(|| budget::too_large(state, resource, &service));
+            for problem in found.by_object.get(&key).into_iter().flatten().chain(&too_large) {
+                if !problems.contains(problem) {
+                    problems.push(problem.clone());
+                }
+            }
+        }
+        failures_first(problems)
+    }
+}
+
+impl ServiceProblems {
+    fn of(state: &State, kind: Kind, service: &ServiceName) -> Self {
+        let mut found = Vec::new();
+        let mut is_too_large = false;
+        match KindRules::of(kind).affects {
+            Affects::Routes => {
+                let common = Compilation::for_services(state, &routed_services(state, service));
+                let entry = routes::compile(state, service, common.services(), &mut found);
+                // The estimate of a service's size knows neither its ports nor its weights.
+                let entry = weights::apply(state, service, None, entry).map(SnapshotEntry::Route);
+                is_too_large = entry.as_ref().is_some_and(budget::exceeds_message);
+            }
+            Affects::Failover => drop(compile_failover(state, service, &mut found)),
+            Affects::Traffic => drop(traffic::compile(state, service, &mut found)),
+            // Objects of these kinds cannot shadow each other.
+            Affects::Nothing
+            | Affects::Cluster
+            | Affects::Service
+            | Affects::Owners
+            | Affects::Grants
+            | Affects::Guardrails
+            | Affects::Hosts
+            | Affects::Access => {}
+        }
+        let mut by_object: BTreeMap<String, Vec<Problem>> = BTreeMap::new();
+        for problem in found {
+            let Some(subject) = &problem.subject else { continue };
+            let object = subject.split_once(" rule ").map_or(subject.as_str(), |(it, _)| it);
+            by_object.entry(object.to_owned()).or_default().push(problem);
+        }
+        Self { by_object, is_too_large }
+    }
+}
+
+/// The services that the routes of `parent` name, including itself.
+fn routed_services(state: &State, parent: &ServiceName) -> Vec<ServiceName> {
+    let referrers = state.referrers(&Reference::Service(parent.clone()));
+    let is_route = |it: &&Resource| it.parents().iter().any(|it| it.name == parent.name);
+    let services: BTreeSet<_> = referrers.filter(is_route).flat_map(Resource::services).collect();
+    services.into_iter().collect()
+}
+
+/// The problems that need no compilation.
+fn own_problems(state: &State, resource: &Resource) -> Vec<Problem> {
     let mut problems = Vec::new();
     check_references(state, resource, &mut problems);
     routes::check_weights(resource, &mut problems);
@@ -45,56 +123,7 @@ pub fn find(state: &State, resource: &Resource) -> Vec<Problem> {
     budget::check(state, resource, &mut problems);
     external::check(state, resource, &mut problems);
     subsets::check(state, resource, &mut problems);
-    let mut seen = BTreeSet::new();
-    let named = resource.services().filter(|it| seen.insert(it.clone()));
-    let named: Vec<ServiceName> = named.collect();
-    let open = named.iter().filter(|service| !budget::is_closed(state, service));
-    let mut found = Vec::new();
-    match KindRules::of(resource.spec.kind()).affects {
-        Affects::Routes => {
-            let common = Compilation::for_services(state, &named);
-            for service in open {
-                let entry = routes::compile(state, service, common.services(), &mut found);
-                // The estimate of a service's size knows neither its ports nor its weights.
-                let entry = weights::apply(state, service, None, entry).map(SnapshotEntry::Route);
-                if entry.as_ref().is_some_and(budget::exceeds_message) {
-                    found.push(budget::too_large(state, resource, service));
-                }
-            }
-        }
-        Affects::Failover => {
-            for service in open {
-                compile_failover(state, service, &mut found);
-            }
-        }
-        Affects::Traffic => {
-            for service in open {
-                traffic::compile(state, service, &mut found);
-            }
-        }
-        // Objects of these kinds cannot shadow each other.
-        Affects::Nothing
-        | Affects::Cluster
-        | Affects::Service
-        | Affects::Owners
-        | Affects::Grants
-        | Affects::Guardrails
-        | Affects::Hosts
-        | Affects::Access => {}
-    }
-    if found.is_empty() {
-        return failures_first(problems);
-    }
-    // Drop the problems of other objects that refer to the same services.
-    let own = resource.key().to_string();
-    let of_rule = format!("{} rule ", resource.key());
-    let is_own = |subject: &String| *subject == own || subject.starts_with(&of_rule);
-    for problem in found {
-        if problem.subject.as_ref().is_some_and(is_own) && !problems.contains(&problem) {
-            problems.push(problem);
-        }
-    }
-    failures_first(problems)
+    problems
 }
 
 /// Warns of a binding that looks as if it let an agent export everything in its cluster.
@@ -126,3 +155,6 @@ pub(super) fn check_references(state: &State, resource: &Resource, problems: &mu
         problems.push(problem.with_field(field).with_hint(hint));
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use rialto_types::id::{Namespace, NamespacePattern, ResourceName, Timestamp};
+use rialto_types::id::{Namespace, NamespacePattern, ResourceName, ServiceName, Timestamp};
 use rialto_types::map::Map;
 use rialto_types::object::{Key, Kind, Resource};
 use rialto_types::resource::spec::Reference;
@@ -30,6 +30,14 @@ impl Referrers {
             Self::Many(keys) => (None, Some(keys)),
         };
         one.into_iter().chain(many.into_iter().flat_map(Map::keys))
+    }
+
+    fn starting_at<'a>(&'a self, first: &Key) -> impl Iterator<Item = &'a Key> + use<'a> {
+        let (one, many) = match self {
+            Self::One(key) => ((key >= first).then_some(key), None),
+            Self::Many(keys) => (None, Some(keys.starting_at(first))),
+        };
+        one.into_iter().chain(many.into_iter().flatten().map(|(key, ())| key))
     }
 
     fn insert(&mut self, key: Key) {
@@ -92,6 +100,17 @@ impl Objects {
     ) -> impl Iterator<Item = &'a Resource> + use<'a> {
         let keys = self.by_reference.get(reference).into_iter().flat_map(|keys| keys.keys());
         keys.filter_map(|key| self.get(key))
+    }
+
+    pub(super) fn referrers_of_kind<'a>(
+        &'a self,
+        service: &ServiceName,
+        kind: Kind,
+    ) -> impl Iterator<Item = &'a Resource> + use<'a> {
+        let first = Key { kind, namespace: None, name: service.name.clone() };
+        let keys = self.by_reference.get(&Reference::Service(service.clone()));
+        let keys = keys.map(|keys| keys.starting_at(&first)).into_iter().flatten();
+        keys.take_while(move |key| key.kind == kind).filter_map(|key| self.get(key))
     }
 
     /// The workspaces' patterns in order, from `first` on, each with a workspace that lists it.
