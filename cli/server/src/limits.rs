@@ -15,6 +15,15 @@ pub(crate) const HEARTBEATS_PER_TTL: u32 = 3;
 /// How soon it tries again after a failure.
 pub(crate) const REGISTER_RETRY: Duration = Duration::from_secs(1);
 
+// component log
+
+/// Lines that wait for a stalled output: about a megabyte.
+pub(crate) const LOG_LINES_MAX: usize = 4096;
+/// An output that takes longer for a line counts as stalled. Calls wait meanwhile.
+pub(crate) const LOG_WAIT_MAX: Duration = Duration::from_millis(50);
+/// How long an exit waits for the last lines.
+pub(crate) const LOG_END_TIME_MAX: Duration = Duration::from_secs(1);
+
 // reload
 
 /// Time for a new process to become ready. systemd gives a reload 90 s.

@@ -20,10 +20,12 @@ use crate::reload::{Predecessor, Reloader, detach_if_asked};
 
 mod bootstrap;
 pub(crate) mod config;
+mod log_writer;
 pub(crate) mod open_files;
 
 pub(crate) use config::read;
 use config::{ComponentConfig, HostNodeConfig, NodeConfig};
+use log_writer::LogWriter;
 
 #[derive(Debug, clap::Subcommand)]
 pub enum ServerCommand {
@@ -228,7 +230,7 @@ fn load_and_run<C: ComponentConfig, F: Future<Output = anyhow::Result<()>>>(
         proxy.leads_to_control_plane = !C::IS_CONTROL_PLANE;
         proxy.install();
     }
-    start_logs(filter);
+    let log = start_logs(filter).context("cannot start the log")?;
     open_files::raise_limit();
     // This fails only if a provider is already installed, which is fine.
     let _ = crypto::provider().as_ref().clone().install_default();
@@ -237,11 +239,13 @@ fn load_and_run<C: ComponentConfig, F: Future<Output = anyhow::Result<()>>>(
         false => tokio::runtime::Builder::new_multi_thread(),
     };
     let runtime = runtime.enable_all().build().context("cannot start the runtime")?;
-    runtime.block_on(async {
+    let outcome = runtime.block_on(async {
         let stop = CancellationToken::new();
         stop_on_signals(stop.clone())?;
         run(config, stop).await
-    })
+    });
+    log.finish();
+    outcome
 }
 
 fn parse_log_filter(text: &str) -> anyhow::Result<EnvFilter> {
@@ -267,17 +271,19 @@ fn limit_levels(filter: &str, max: LevelFilter) -> String {
 }
 
 /// Logs to stderr: text on a terminal, otherwise JSON.
-fn start_logs(filter: EnvFilter) {
-    // The component must keep running if the log's reader goes away.
+fn start_logs(filter: EnvFilter) -> std::io::Result<LogWriter> {
+    let writer = LogWriter::start(std::io::stderr())?;
+    let shared = writer.clone();
     let logs = tracing_subscriber::fmt()
         .log_internal_errors(false)
         .with_env_filter(filter)
-        .with_writer(std::io::stderr);
+        .with_writer(move || shared.clone());
     if std::io::stderr().is_terminal() {
         logs.with_ansi(!print::no_colour()).init();
     } else {
         logs.json().flatten_event(true).init();
     }
+    Ok(writer)
 }
 
 /// The first signal starts a graceful shutdown; the second exits immediately.
