@@ -52,6 +52,7 @@ mod flows;
 mod inspect;
 mod machines;
 mod run;
+mod shortages;
 
 pub(crate) use flows::Frontend;
 use flows::InboundStream;

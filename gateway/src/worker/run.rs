@@ -17,7 +17,7 @@ use rialto_wire::identity::{self, ExpectedPeer};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 
-use super::{GATEWAY, Worker, WorkerCommand};
+use super::{GATEWAY, Worker, WorkerCommand, shortages};
 use crate::metrics::{PeerLabel, PeerStats};
 use crate::shared::Tables;
 use crate::{ingress, limits, traffic};
@@ -182,6 +182,7 @@ impl Worker {
             self.reset_revoked_hosts();
             self.export_stats(&connections);
             self.close_idle_tunnels(now);
+            shortages::check_open_files(&self.shared.metrics);
             if self.has_stale_findings.get() {
                 self.update_findings();
             }
@@ -215,7 +216,10 @@ impl Worker {
             peers.entry(label).and_modify(|known| known.merge(&gauges)).or_insert(gauges);
         }
         self.shared.metrics.workers.update(self.group.index, |gauges| {
-            gauges.access_log_dropped = self.shared.telemetry.access_log.dropped();
+            let dropped = self.shared.telemetry.access_log.dropped();
+            if std::mem::replace(&mut gauges.access_log_dropped, dropped) < dropped {
+                shortages::report_dropped_lines(&self.shared.metrics);
+            }
             gauges.peers = peers;
         });
     }
