@@ -2,7 +2,7 @@
 //! sends the gateway's own responses.
 
 use std::cell::OnceCell;
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 
 use bytes::Bytes;
 use rialto_gateway_http::chunks::Chunks;
@@ -42,8 +42,8 @@ pub(super) enum CloseMode {
 /// Serves one client: reads its requests from `source` and writes the responses to `sink`.
 pub(super) struct ClientHandler<'a, R, W> {
     pub(super) http: &'a Rc<HttpContext>,
-    /// The tables at the time of the last request.
-    tables: Rc<Tables>,
+    /// The tables at the time of the last request. An idle connection must not keep them.
+    tables: Weak<Tables>,
     /// The client's identity according to `tables`.
     pub(super) caller: CallerInfo,
     downstream: ClientInfo<'a>,
@@ -71,7 +71,7 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
         let limits = http.limits.get();
         Self {
             http,
-            tables,
+            tables: Rc::downgrade(&tables),
             caller,
             downstream,
             first,
@@ -201,7 +201,8 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
         head: &RequestHead,
         flow: &FlowInfo,
     ) -> LocalResponse {
-        let (Tables { snapshot, local, .. }, service) = (&*self.tables, self.downstream.service);
+        let Some(tables) = self.tables.upgrade() else { return reply };
+        let (Tables { snapshot, local, .. }, service) = (&*tables, self.downstream.service);
         if reply.code != Code::AccessDenied
             || matches!(self.http.shared.tables.caller_validity(), CallerValidity::Expired { .. })
             || !pending::may_become_allowed(
@@ -222,9 +223,9 @@ impl<'a, R: ChunkSource, W: ChunkSink> ClientHandler<'a, R, W> {
     /// Starts the flow for the next request, and returns it with the tables that apply to it.
     fn start_flow(&mut self, head: Option<&RequestHead>) -> (Rc<Tables>, FlowInfo) {
         let tables = self.http.shared.tables.current();
-        if !tables.is_same(&self.tables) {
+        if self.tables.as_ptr() != Rc::as_ptr(&tables) {
             self.caller = tables.caller(self.downstream.address);
-            self.tables = Rc::clone(&tables);
+            self.tables = Rc::downgrade(&tables);
         }
         let ClientInfo { address, opened, service, port, .. } = self.downstream;
         let caller = self.http.shared.tables.unless_expired(self.caller.clone(), opened);

@@ -74,6 +74,21 @@ async fn requests_of_one_connection_reach_the_other_cluster_in_order() {
 }
 
 #[tokio::test]
+async fn an_idle_connection_keeps_no_old_tables() {
+    local(async {
+        let origin = Server::start(|request| ok(&request)).await;
+        let world = World::with(&[("east", &origin)]).await;
+        let mut client = Client::of(&world).await;
+        client.send(GET).await;
+        assert_eq!(client.response().await.0, 200);
+        let old = Rc::downgrade(&world.gateways["east"].worker.shared.tables.current());
+        world.apply();
+        assert_eq!(old.strong_count(), 0);
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn a_stream_to_another_cluster_is_reused_across_requests() {
     local(async {
         let origin = Server::start(|request| ok(&request)).await;

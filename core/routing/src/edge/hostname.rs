@@ -53,6 +53,14 @@ impl<T> HostMap<T> {
         };
     }
 
+    pub(super) fn get(&self, pattern: &str) -> Option<&T> {
+        match pattern.strip_prefix('*').unwrap_or(pattern) {
+            "" => self.any.as_ref(),
+            suffix if suffix.starts_with('.') => self.wildcards.get(suffix),
+            name => self.names.get(name),
+        }
+    }
+
     /// The values whose pattern matches a [`canonical`] name, the most specific first.
     pub(super) fn matching<'a>(&'a self, name: &str) -> impl Iterator<Item = &'a T> + Clone {
         let labels = if self.wildcards.is_empty() { "" } else { name };

@@ -37,7 +37,7 @@ pub struct EdgeRouter {
     /// Indexes into the table's listeners.
     ports: BTreeMap<(Transport, u16), HostMap<usize>>,
     /// One for each listener.
-    hosts: Vec<HostMap<VirtualHost>>,
+    hosts: Vec<HostMap<Arc<VirtualHost>>>,
     rules: Vec<Arc<PreparedRule>>,
 }
 
@@ -101,7 +101,7 @@ pub enum RouteLoss {
 impl EdgeRouter {
     pub fn new(table: Arc<EdgeTable>) -> Self {
         let rules = table.rules.iter().map(|rule| Arc::new(PreparedRule::new(rule))).collect();
-        Self::with_rules(table, rules)
+        Self::with_rules(table, rules, &[])
     }
 
     /// The router for the next table. It prepares only the rules that this one's table lacks.
@@ -113,10 +113,14 @@ impl EdgeRouter {
             None => Arc::new(PreparedRule::new(rule)),
         });
         let rules = rules.collect();
-        Self::with_rules(table, rules)
+        Self::with_rules(table, rules, &self.hosts)
     }
 
-    fn with_rules(table: Arc<EdgeTable>, rules: Vec<Arc<PreparedRule>>) -> Self {
+    fn with_rules(
+        table: Arc<EdgeTable>,
+        rules: Vec<Arc<PreparedRule>>,
+        before: &[HostMap<Arc<VirtualHost>>],
+    ) -> Self {
         let mut ports: BTreeMap<(Transport, u16), HostMap<usize>> = BTreeMap::new();
         let mut hosts = Vec::new();
         for (at, listener) in table.listeners.iter().enumerate() {
@@ -124,7 +128,9 @@ impl EdgeRouter {
             ports.entry(port).or_default().insert(&listener.hostname, at);
             let mut of_listener = HostMap::default();
             for (pattern, indexes) in &listener.hosts {
-                of_listener.insert(pattern, VirtualHost::new(indexes, &rules));
+                let own = indexes.iter().filter_map(|index| rules.get(*index)).cloned().collect();
+                let before = before.get(at).and_then(|it| it.get(pattern));
+                of_listener.insert(pattern, VirtualHost::shared(own, before));
             }
             hosts.push(of_listener);
         }
@@ -239,8 +245,8 @@ impl EdgeRouter {
         let at = self.listener_for_connection(connection, &name).ok_or_else(unmatched)?;
         let listener = &self.table.listeners[at];
         self.enter(listener, connection, trace)?;
-        let first = self.hosts[at].matching(&name).find_map(|host| host.rules.first());
-        let prepared = &*self.rules[*first.ok_or_else(unmatched)?];
+        let first = self.hosts[at].matching(&name).find_map(|host| host.rules().next());
+        let prepared = first.ok_or_else(unmatched)?;
         trace.step(Stage::Route, format_args!("{} matches", prepared.rule.source));
         check_client(&prepared.guards.clients, listener, connection, trace)?;
         destination(choose_backend(prepared, draw, trace))
@@ -262,7 +268,7 @@ impl EdgeRouter {
         let at = self.listener_index(connection, &name);
         let at = at.filter(|at| self.table.listeners[*at].protocol == protocol);
         let hosts = self.hosts[at.ok_or(RouteLoss::Withdrawn)?].matching(&name);
-        let rules = hosts.flat_map(|it| it.candidates(http.path)).map(|index| &*self.rules[index]);
+        let rules = hosts.flat_map(|it| it.candidates(http.path));
         find_backend(rules.filter(|it| choose::matches(&it.rule, &FlowKind::Http(http))), backend)
     }
 
@@ -297,8 +303,7 @@ impl EdgeRouter {
         if self.route_connection(connection, 0).is_err_and(|it| it.code == Code::ClientDenied) {
             return Err(RouteLoss::Withdrawn);
         }
-        let indexes = self.hosts[at].matching(&name).flat_map(|host| &host.rules);
-        find_backend(indexes.map(|index| &*self.rules[*index]), backend)
+        find_backend(self.hosts[at].matching(&name).flat_map(|host| host.rules()), backend)
     }
 
     fn listener_for_connection(&self, connection: EdgeConnection<'_>, name: &str) -> Option<usize> {
@@ -356,11 +361,11 @@ impl EdgeRouter {
         let flow = FlowKind::Http(http);
         // Other readings of such a path may match any rule, and `explain` lists every mismatch.
         if T::ENABLED || !normalize::is_canonical_path(http.path) {
-            let rules = hosts.flat_map(|host| &host.rules).map(|index| &*self.rules[*index]);
+            let rules = hosts.flat_map(|host| host.rules());
             return choose::first_match(rules, &flow, &host, trace);
         }
         let rules = hosts.flat_map(|host| host.candidates(http.path));
-        choose::first_match(rules.map(|index| &*self.rules[index]), &flow, &host, trace)
+        choose::first_match(rules, &flow, &host, trace)
     }
 
     fn enter<T: DecisionTrace>(

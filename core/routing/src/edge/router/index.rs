@@ -87,11 +87,11 @@ fn with_filters(rule: &RouteRule, later: &[HttpFilter]) -> RouteRule {
     rule
 }
 
-/// The rules of one hostname on one listener, as indexes in order of precedence.
+/// The rules of one hostname on one listener, in order of precedence.
 #[derive(Debug, Default)]
 pub(super) struct VirtualHost {
-    pub(super) rules: Vec<usize>,
-    /// Exact and prefix matches by their path without a trailing slash.
+    rules: Vec<Arc<PreparedRule>>,
+    /// Indexes of the exact and prefix matches, by their path without a trailing slash.
     by_path: BTreeMap<String, Vec<usize>>,
     /// Regular expressions, and rules for `/` or for all paths.
     without_key: Vec<usize>,
@@ -99,32 +99,43 @@ pub(super) struct VirtualHost {
 }
 
 impl VirtualHost {
-    /// Ignores an index that names no rule.
-    pub(super) fn new(indexes: &[usize], rules: &[Arc<PreparedRule>]) -> Self {
+    /// Returns `before` if it has the same rules, because open calls keep earlier routers alive.
+    pub(super) fn shared(rules: Vec<Arc<PreparedRule>>, before: Option<&Arc<Self>>) -> Arc<Self> {
+        let has_same_rules =
+            |it: &&Arc<Self>| it.rules.iter().map(Arc::as_ptr).eq(rules.iter().map(Arc::as_ptr));
+        before.filter(has_same_rules).cloned().unwrap_or_else(|| Arc::new(Self::new(rules)))
+    }
+
+    fn new(rules: Vec<Arc<PreparedRule>>) -> Self {
         let mut host = Self::default();
-        for &index in indexes {
-            let Some(prepared) = rules.get(index) else { continue };
+        for (index, prepared) in rules.iter().enumerate() {
             let path = prepared.rule.condition.as_ref().and_then(|it| it.path.as_ref());
             let path = path.filter(|path| path.kind != PathMatchKind::RegularExpression);
             let key = path.map_or("", |path| path.value.trim_end_matches('/'));
-            host.rules.push(index);
             match key {
                 "" => host.without_key.push(index),
                 key => host.by_path.entry(key.into()).or_default().push(index),
             }
             host.key_bytes_max = host.key_bytes_max.max(key.len());
         }
-        host
+        Self { rules, ..host }
+    }
+
+    pub(super) fn rules(&self) -> impl Iterator<Item = &PreparedRule> + Clone {
+        self.rules.iter().map(Arc::as_ref)
     }
 
     /// The rules that may match the path as it was sent. Those that do are in order of precedence,
     /// because an exact match has the longest key and longer prefixes go first.
-    pub(super) fn candidates(&self, path: &str) -> impl Iterator<Item = usize> + Clone {
+    pub(super) fn candidates(&self, path: &str) -> impl Iterator<Item = &PreparedRule> + Clone {
         let start = &path.as_bytes()[..path.len().min(self.key_bytes_max + 1)];
         let parents = (1..start.len()).rev().filter(move |at| start[*at] == b'/');
         let whole = Some(path.len()).filter(|end| (1..=self.key_bytes_max).contains(end));
         let keys = whole.into_iter().chain(parents).map(move |end| &path[..end]);
         let keyed = keys.filter_map(move |key| self.by_path.get(key)).flatten();
-        keyed.chain(&self.without_key).copied()
+        keyed.chain(&self.without_key).map(|index| &*self.rules[*index])
     }
 }
+
+#[cfg(test)]
+mod tests;
