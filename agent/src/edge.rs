@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use futures::FutureExt as _;
 use rialto_routing::edge::{self, EdgeCompilation, PortsByService, SecretError};
-use rialto_types::edge::{CertificateFiles, EdgeSettings, EdgeTable, ObjectName};
+use rialto_types::edge::{CertificateFiles, EdgeRule, EdgeSettings, EdgeTable, ObjectName};
 use rialto_types::id::GatewayName;
 use rialto_types::local::LocalTable;
 use rialto_types::local_rules::LocalRules;
@@ -42,9 +42,27 @@ pub(crate) fn publish_tables(
         let Some(name) = name.as_gateway() else { continue };
         let before = previous.get(&name).cloned().flatten();
         let changed = compiled.table.as_ref().filter(|table| before.as_deref() != Some(*table));
-        tables.insert(name, changed.map(|table| Arc::new(table.clone())).or(before));
+        let changed = changed.map(|table| {
+            let earlier = before.as_ref().map_or(&[][..], |it| &it.rules);
+            Arc::new(EdgeTable { rules: share_equal(&table.rules, earlier), ..table.clone() })
+        });
+        tables.insert(name, changed.or(before));
     }
     send_if_changed(sender, Some(Arc::new(tables)));
+}
+
+/// Edges receive and store only the rules that are not shared with the previous table. The compiler
+/// makes all of them anew when a file is read again, or when a Service changes.
+fn share_equal(rules: &[Arc<EdgeRule>], earlier: &[Arc<EdgeRule>]) -> Vec<Arc<EdgeRule>> {
+    let mut by_source: BTreeMap<&str, Vec<&Arc<EdgeRule>>> = BTreeMap::new();
+    for rule in earlier {
+        by_source.entry(&rule.rule.source).or_default().push(rule);
+    }
+    let shared = |rule: &Arc<EdgeRule>| {
+        let mut candidates = by_source.get(&*rule.rule.source).into_iter().flatten();
+        Arc::clone(candidates.find(|it| **it == rule).unwrap_or(&rule))
+    };
+    rules.iter().map(shared).collect()
 }
 
 /// Publishes a summary of the tables and the BackendTLSPolicies. Runs until dropped.
@@ -108,3 +126,6 @@ pub(crate) fn certificate_files(
     let directory = directory.join(secret.namespace.as_str()).join(name);
     Ok(CertificateFiles { chain: directory.join("tls.crt"), key: directory.join("tls.key") })
 }
+
+#[cfg(test)]
+mod tests;
