@@ -117,7 +117,11 @@ def rialto(
     host, _, port = listen.rpartition(":")
     registry = [it.entry() for it in services]
     # They run from a copy, because pages shared with them would lower the edge's measured memory.
-    with federation.Servers(Path(shutil.copy(binary, directory)), directory) as servers:
+    copy = Path(shutil.copy(binary, directory))
+    # Copying has cached the program in large pieces again; see run.sh.
+    with binary.open("rb") as program:
+        os.posix_fadvise(program.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+    with federation.Servers(copy, directory) as servers:
         _, admin = federation.start_node(servers)
         federation.add_cluster(servers, admin, "bench", "bench")
         edge = write_gateway(servers, work / "certs", int(port), services, gateway_settings)
