@@ -1,19 +1,18 @@
 //! Logs refused clients. The log is rate-limited, because anybody can send queries.
 
 use std::net::IpAddr;
-use std::sync::Mutex;
 use std::time::Instant;
+
+use rialto_wire::log_limit::LogLimit;
 
 use crate::limits;
 
 #[derive(Debug, Default)]
-pub(crate) struct RefusalLog {
-    logged_at: Mutex<Option<Instant>>,
-}
+pub(crate) struct RefusalLog(LogLimit);
 
 impl RefusalLog {
     pub(crate) fn log(&self, source: IpAddr) {
-        if self.try_acquire(Instant::now()) {
+        if self.0.try_acquire(Instant::now(), limits::REFUSAL_LOG_INTERVAL) {
             tracing::warn!(
                 %source,
                 "a client was refused; if it is a workload, add its range to `clients` in the \
@@ -21,18 +20,4 @@ impl RefusalLog {
             );
         }
     }
-
-    fn try_acquire(&self, now: Instant) -> bool {
-        // If another thread holds the lock, leave the logging to it.
-        let Ok(mut logged_at) = self.logged_at.try_lock() else { return false };
-        let is_due =
-            logged_at.is_none_or(|logged_at| now - logged_at >= limits::REFUSAL_LOG_INTERVAL);
-        if is_due {
-            *logged_at = Some(now);
-        }
-        is_due
-    }
 }
-
-#[cfg(test)]
-mod tests;

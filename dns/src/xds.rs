@@ -79,8 +79,7 @@ impl XdsAcceptor {
             let (stream, source) = match accepted {
                 Ok((stream, client)) => (stream, client.ip().to_canonical()),
                 Err(error) => {
-                    tracing::warn!(%error, "cannot accept an xDS connection");
-                    tokio::time::sleep(limits::ACCEPT_BACKOFF).await;
+                    listener::back_off(&error).await;
                     continue;
                 }
             };

@@ -19,14 +19,13 @@ use rialto_types::id::{EndpointName, ServiceName, SpiffeId, VipKey};
 use rialto_types::local::LocalTable;
 use rialto_types::resource::service::Transport;
 use rialto_types::snapshot::Snapshot;
-use rialto_wire::listener::stop_accepting;
+use rialto_wire::listener::{back_off, stop_accepting};
 use rialto_wire::reload::{self, Phase, sockets};
 use socket2::{Socket, Type};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::task::AbortHandle;
 
 use crate::config::CaptureMode;
-use crate::limits;
 use crate::shared::{FrontendTable, LoopTargets, Tables, WorkerState};
 
 mod claim;
@@ -481,12 +480,7 @@ async fn accept_loop(handlers: ListenerHandlers, socket: Arc<TcpListener>, targe
     loop {
         match socket.accept().await {
             Ok((stream, source)) => handlers.accept(stream, source, &target),
-            Err(error) => {
-                tracing::warn!(%error, "cannot accept a connection; check the file descriptor \
-                     limit");
-                // Back off: an immediate retry would hit the same resource limit.
-                tokio::time::sleep(limits::ACCEPT_BACKOFF).await;
-            }
+            Err(error) => back_off(&error).await,
         }
     }
 }

@@ -143,8 +143,6 @@ pub(crate) const REGISTRATION_CONNECTIONS_MAX: usize = 512;
 pub(crate) const REGISTRATION_CONNECTIONS_PER_ADDRESS_MAX: usize = 64;
 /// The lifetime of such a connection.
 pub(crate) const REGISTRATION_CONNECTION_TIME_MAX: Duration = Duration::from_secs(10);
-/// The pause after `accept` has failed, as it does without free file descriptors.
-pub(crate) const REGISTRATION_ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 // Eureka and ZooKeeper
 

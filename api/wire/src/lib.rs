@@ -9,7 +9,7 @@
 //! - [`jwt`]: key sets, and the signatures of JSON Web Tokens
 //! - [`control_plane`]: the addresses of the control plane nodes
 //! - [`enroll`]: obtaining, persisting and renewing an identity
-//! - [`listener`]: listener shutdown; [`reload`]: listeners that pass to a new process
+//! - [`listener`]: failed accepts and shutdown; [`reload`]: listeners that pass to a new process
 //! - [`transport`]: gRPC connections over mutual TLS and Unix sockets
 //! - `http_client`: the one HTTP client; [`web`]: requests to servers outside the federation
 
@@ -27,6 +27,7 @@ pub mod jwt;
 pub mod limits;
 pub mod listener;
 pub mod log_file;
+pub mod log_limit;
 pub mod otlp;
 pub mod probe;
 pub mod proxy;

@@ -34,6 +34,8 @@ pub(crate) const LEAVE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Heartbeats that must be missed before a stream times out. After this process was paused, the
 /// peer's heartbeats may be waiting unread.
 pub(crate) const STREAM_MISSED_MIN: u32 = 3;
+/// Time between two warnings that `accept` fails.
+pub(crate) const ACCEPT_WARNING_INTERVAL: Duration = Duration::from_secs(10);
 /// TLS handshakes that a listener has open at once; more wait in the kernel's queue.
 pub(crate) const HANDSHAKES_MAX: usize = 256;
 /// gRPC connections per control plane node, sized for its share of the largest federation. More

@@ -1,8 +1,23 @@
-//! Graceful listener shutdown: stops new connections without resetting established ones.
+//! What all TCP listeners share: the backlog, the pause after a failed `accept`, and a shutdown
+//! that resets no established connection.
 
 use std::io;
+use std::time::Instant;
 
 use tokio::net::TcpListener;
+
+use crate::limits;
+use crate::log_limit::LogLimit;
+
+/// Pauses after a failed `accept`, because an immediate retry would hit the same resource limit.
+pub async fn back_off(error: &io::Error) {
+    // One for the process: without a free file descriptor, thousands of listeners fail together.
+    static WARNINGS: LogLimit = LogLimit::new();
+    if WARNINGS.try_acquire(Instant::now(), limits::ACCEPT_WARNING_INTERVAL) {
+        tracing::warn!(%error, "cannot accept a connection; check the file descriptor limit");
+    }
+    tokio::time::sleep(limits::ACCEPT_BACKOFF).await;
+}
 
 /// Makes the kernel drop new SYNs, while queued connections can still be accepted. A client that
 /// arrives before the listener closes retransmits its SYN, and is then refused or reaches another
@@ -15,7 +30,7 @@ pub fn stop_accepting(listener: &TcpListener) {
 
 /// For a port at which many machines connect at once. The default backlog is 128.
 pub fn with_large_backlog(listener: TcpListener) -> io::Result<TcpListener> {
-    socket2::SockRef::from(&listener).listen(crate::limits::LISTEN_BACKLOG as i32)?;
+    socket2::SockRef::from(&listener).listen(limits::LISTEN_BACKLOG as i32)?;
     Ok(listener)
 }
 

@@ -3,7 +3,7 @@
 
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 use std::{fmt, io};
 
@@ -18,6 +18,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
 use crate::limits;
+use crate::log_limit::LogLimit;
 
 mod bypass;
 mod stream;
@@ -40,7 +41,7 @@ pub struct HttpProxy {
     bypass: Vec<BypassRule>,
     /// Unset in a control plane node, which reaches the other nodes directly.
     pub leads_to_control_plane: bool,
-    last_warning: Mutex<Option<Instant>>,
+    warnings: LogLimit,
 }
 
 /// The message does not quote the URL, which may have a password.
@@ -123,12 +124,7 @@ impl HttpProxy {
     }
 
     fn is_warning_due(&self) -> bool {
-        let mut last = self.last_warning.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_due = last.is_none_or(|at| at.elapsed() >= limits::PROXY_WARNING_INTERVAL);
-        if is_due {
-            *last = Some(Instant::now());
-        }
-        is_due
+        self.warnings.try_acquire(Instant::now(), limits::PROXY_WARNING_INTERVAL)
     }
 }
 
@@ -194,7 +190,7 @@ impl FromStr for HttpProxy {
             tls: None,
             bypass,
             leads_to_control_plane: true,
-            last_warning: Mutex::default(),
+            warnings: LogLimit::new(),
         })
     }
 }

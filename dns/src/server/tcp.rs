@@ -15,6 +15,7 @@ use hickory_server::net::runtime::iocompat::AsyncIoTokioAsStd;
 use hickory_server::net::tcp::TcpStream as Messages;
 use hickory_server::proto::op::SerialMessage;
 use hickory_server::server::TimeoutStream;
+use rialto_wire::listener::back_off;
 use rialto_wire::reload;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
@@ -59,8 +60,7 @@ impl DnsServer {
             let (stream, client) = match accepted {
                 Ok(accepted) => accepted,
                 Err(error) => {
-                    tracing::warn!(%error, "cannot accept a connection");
-                    tokio::time::sleep(limits::ACCEPT_BACKOFF).await;
+                    back_off(&error).await;
                     continue;
                 }
             };

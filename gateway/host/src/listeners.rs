@@ -11,12 +11,12 @@ use rialto_gateway_io::listen::listen;
 use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::resource::service::AppProtocol;
 use rialto_types::snapshot::Snapshot;
+use rialto_wire::listener::back_off;
 use rialto_wire::reload::{self, sockets};
 use socket2::Type;
 use tokio::net::{TcpListener, TcpStream};
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::limits;
 use crate::outbound::{self, Destination};
 use crate::state::HostState;
 
@@ -92,10 +92,7 @@ pub(crate) async fn accept_all(listener: &TcpListener, serve: impl Fn(TcpStream)
     loop {
         match listener.accept().await {
             Ok((stream, _)) => serve(stream),
-            Err(error) => {
-                tracing::warn!(%error, "cannot accept a connection");
-                tokio::time::sleep(limits::ACCEPT_BACKOFF).await;
-            }
+            Err(error) => back_off(&error).await,
         }
     }
 }

@@ -3,6 +3,7 @@ use rialto_types::snapshot::{FailoverEntry, ServiceEntry};
 use socket2::SockRef;
 
 use super::*;
+use crate::limits;
 
 #[tokio::test]
 async fn accepted_connections_inherit_the_listeners_socket_options() {

@@ -15,6 +15,7 @@ use hyper_util::rt::TokioIo;
 use rialto_types::error::{Code, Problem};
 use rialto_types::text;
 use rialto_wire::identity::{CertificateFiles, crypto};
+use rialto_wire::listener::back_off;
 use rustls::ServerConfig;
 use rustls::sign::SingleCertAndKey;
 use serde_json::{Value, json};
@@ -50,9 +51,12 @@ pub async fn serve(
         while let Some(ended) = connections.try_join_next_with_id() {
             peers.remove(&ended.map_or_else(|error| error.id(), |(id, ())| id));
         }
-        let Ok((stream, peer)) = accepted else {
-            tokio::time::sleep(limits::REGISTRATION_ACCEPT_PAUSE).await;
-            continue;
+        let (stream, peer) = match accepted {
+            Ok(accepted) => accepted,
+            Err(error) => {
+                back_off(&error).await;
+                continue;
+            }
         };
         let peer = peer.ip().to_canonical();
         let of_peer = peers.values().filter(|other| **other == peer).count();

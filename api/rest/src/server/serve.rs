@@ -12,7 +12,7 @@ use axum::Router;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use hyper_util::service::TowerToHyperService;
-use rialto_wire::listener::stop_accepting;
+use rialto_wire::listener::{back_off, stop_accepting};
 use rustls::ServerConfig;
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncWrite, BufReader};
 use tokio::net::{TcpListener, TcpStream};
@@ -50,10 +50,7 @@ pub async fn serve(
         };
         match accepted {
             Ok((stream, address)) => server.spawn(stream, address),
-            Err(error) => {
-                tracing::warn!(%error, "cannot accept a REST connection; trying again");
-                tokio::time::sleep(limits::ACCEPT_BACKOFF).await;
-            }
+            Err(error) => back_off(&error).await,
         }
     }
     stop_accepting(&listener);

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::limits;
+use crate::listener::back_off;
 use crate::reload::sockets;
 use futures::future::BoxFuture;
 use hyper::body::Incoming;
@@ -159,10 +160,7 @@ where
                     drop(connection);
                 });
             }
-            Ok((_, _, Err(error))) => {
-                warn!(%error, "cannot accept a connection");
-                tokio::time::sleep(limits::ACCEPT_BACKOFF).await;
-            }
+            Ok((_, _, Err(error))) => back_off(&error).await,
             Err(_) => break,
         }
     }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use rialto_gateway_io::memory::MemoryBudget;
+use rialto_wire::listener::back_off;
 use rialto_wire::proxy::HttpProxy;
 use rialto_wire::transport::connect_with_small_segments;
 use rustls::pki_types::ServerName;
@@ -17,7 +18,6 @@ use tokio_util::task::TaskTracker;
 
 use super::{Mux, TlsConnection, TlsSession, TlsSocket};
 use crate::credit::AlpnProtocols;
-use crate::limits;
 use crate::quic::{DialError, QuicOptions, TunnelTls};
 use crate::{ByTransport, ConnectionLost, TunnelConnection, TunnelVersion};
 
@@ -110,11 +110,7 @@ impl TlsEndpoint {
                 Err(error) if error.kind() == std::io::ErrorKind::InvalidInput => {
                     self.stop_accepting()
                 }
-                Err(error) => {
-                    tracing::warn!(%error, "cannot accept a peer; check the file descriptor limit");
-                    // Back off: an immediate retry would hit the same resource limit.
-                    tokio::time::sleep(limits::ACCEPT_BACKOFF).await;
-                }
+                Err(error) => back_off(&error).await,
             }
         }
     }
