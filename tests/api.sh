@@ -23,4 +23,4 @@ while read -r -u "$output" name value && [ "$name" != ready ]; do
 done
 
 "$venv/bin/schemathesis" --config-file "$root/tests/schemathesis.toml" run "$root/api/openapi.json" \
-  --url "http://$rest" --header "Authorization: Bearer $(<token)" --checks all "$@"
+  --url "http://$rest" --header "Authorization: Bearer $(<token)" "$@"

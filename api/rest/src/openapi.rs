@@ -43,6 +43,9 @@ pub(crate) struct ApiOperation {
     id: String,
     summary: String,
     query: Option<SchemaOf>,
+    /// The fields of `query` that this operation refuses.
+    refused: &'static [&'static str],
+    constant: Option<(&'static str, &'static str)>,
     body: Option<BodySchema>,
     responses: Vec<(u16, ResponseContent)>,
     /// Describes the server-sent events, if the route can stream.
@@ -62,6 +65,17 @@ impl ApiOperation {
     /// The query parameters are the type's fields.
     pub(crate) fn query<T: JsonSchema>(mut self) -> Self {
         self.query = Some(|document| document.inline_schema::<T>());
+        self
+    }
+
+    pub(crate) fn without(mut self, parameters: &'static [&'static str]) -> Self {
+        self.refused = parameters;
+        self
+    }
+
+    /// A query parameter that has only one possible value in this operation.
+    pub(crate) fn only(mut self, parameter: &'static str, value: &'static str) -> Self {
+        self.constant = Some((parameter, value));
         self
     }
 
@@ -233,8 +247,14 @@ impl OpenApiBuilder {
         }
         let query = description.query.map(|schema_of| schema_of(self)).unwrap_or_default();
         for (name, schema) in query["properties"].as_object().into_iter().flatten() {
+            if description.refused.contains(&name.as_str()) {
+                continue;
+            }
             let mut schema = schema.clone();
             let text = schema.as_object_mut().and_then(|schema| schema.remove("description"));
+            if let Some((_, value)) = description.constant.filter(|(it, _)| it == name) {
+                schema = json!({ "type": "string", "enum": [value] });
+            }
             let mut parameter = json!({ "name": name, "in": "query", "schema": schema });
             if let Some(text) = text {
                 parameter["description"] = text;

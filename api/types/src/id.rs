@@ -412,7 +412,7 @@ impl fmt::Debug for ServiceName {
 /// A restore starts a new epoch, so that subscribers do not reject the restored state as outdated.
 /// Text form: `EPOCH.INDEX`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, JsonSchema)]
-#[schemars(with = "String", extend("pattern" = "^[0-9]+\\.[0-9]+$"))]
+#[schemars(with = "String", extend("pattern" = "^[0-9]{1,19}\\.[0-9]{1,19}$"))]
 pub struct Revision {
     pub epoch: u64,
     pub index: u64,

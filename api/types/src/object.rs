@@ -10,7 +10,7 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use crate::format::Format;
 use crate::id::{ClusterName, Namespace, ResourceName, Revision, ServiceName, Timestamp};
@@ -24,6 +24,7 @@ use crate::text;
 mod kind;
 mod protection;
 mod selectors;
+mod shape;
 
 pub use kind::{BuiltInRole, Category, Kind, Permission, RoleKind, RoleRule, RoleSpec, Spec};
 pub use protection::{DELETION_PROTECTION, UNPROTECT_HINT};
@@ -259,7 +260,7 @@ impl Document {
 
     /// The resource that the control plane made this document from, with its server-managed fields.
     pub fn to_stored_resource(&self) -> Result<Resource, Error> {
-        let spec = self.kind.parse::<Kind>()?.parse_spec(&self.subject(), self.spec.clone())?;
+        let spec = self.kind.parse::<Kind>()?.parse_spec(&self.subject(), &self.spec)?;
         Ok(Resource { metadata: self.metadata.clone(), spec })
     }
 
@@ -286,14 +287,15 @@ impl Document {
         if !kind.is_writable() {
             return Err(Error::ReadOnly(kind));
         }
-        let spec = if self.spec.is_null() { Value::Object(Default::default()) } else { self.spec };
+        let written = if self.spec.is_null() { Value::Object(Map::new()) } else { self.spec };
+        let spec = kind.parse_spec(&subject, &written)?;
+        shape::check(format_args!("spec"), &written, &spec.to_value()).map_err(to_error)?;
         // The REST API defines an export's empty `clusters` as all of them; only files are checked.
         // An ExternalService's `clusters` selects nothing, and is required.
-        let is_exempt = matches!(kind, Kind::ServiceExport | Kind::ExternalService);
-        let selectors =
-            if is_exempt { Ok(()) } else { selectors::check(format_args!("spec"), &spec) };
-        let spec = kind.parse_spec(&subject, spec)?;
-        selectors.and_then(|()| spec.check()).map_err(to_error)?;
+        if !matches!(kind, Kind::ServiceExport | Kind::ExternalService) {
+            selectors::check(format_args!("spec"), &written).map_err(to_error)?;
+        }
+        spec.check().map_err(to_error)?;
         let metadata = Metadata {
             labels: self.metadata.labels,
             annotations: self.metadata.annotations,
@@ -323,7 +325,7 @@ fn check_metadata(kind: Kind, metadata: &Metadata) -> Result<(), FieldError> {
     Ok(())
 }
 
-fn parse<T: DeserializeOwned>(subject: &str, spec: Value) -> Result<T, Error> {
+fn parse<T: DeserializeOwned>(subject: &str, spec: &Value) -> Result<T, Error> {
     serde_path_to_error::deserialize(spec).map_err(|error| field_error(subject, "spec", &error))
 }
 

@@ -30,7 +30,7 @@ use rialto_types::rbac::Verb::{Delete, Operate, Read, Write};
 use rialto_types::resource::cluster::{JoinTokenIssued, JoinTokenRequest};
 use rialto_types::resource::rollout::RolloutRequest;
 use rialto_types::resource::staged::{Rollouts, StagedRequest, StagedWrites};
-use rialto_types::resource::statement::STATED_KINDS;
+use rialto_types::resource::statement::{Handover, STATED_KINDS};
 use rialto_types::resource::tenancy::{ApiTokenIssued, ApiTokenRequest};
 use rialto_types::traffic::{TrafficHistory, TrafficHistoryQuery, TrafficQuery, TrafficSummary};
 use rialto_types::view::changes::{self, ChangesView};
@@ -120,7 +120,8 @@ fn write_op(method: Method, path: &str, id: &str) -> ApiOperation {
 
 /// A write of one object, which also takes `handover` if clusters can state its kind.
 fn object_write_op(kind: Kind, method: Method, path: &str, id: &str) -> ApiOperation {
-    let operation = write_op(method, path, id);
+    let handover = if method == Method::DELETE { Handover::Release } else { Handover::TakeOver };
+    let operation = write_op(method, path, id).only("handover", handover.as_str());
     if STATED_KINDS.contains(&kind) { operation.query::<ObjectWriteQuery>() } else { operation }
 }
 
@@ -134,10 +135,13 @@ fn kind_routes(routes: &mut ApiRoutes, kind: Kind) {
     } else {
         (all.clone(), format!("{all}/{{name}}"))
     };
+    // Their earlier revisions are not kept.
+    let refused: &[&str] = if matches!(kind, Kind::Service | Kind::Host) { &["at"] } else { &[] };
     let list = |path: &str, id: String| {
         read_op(path, &id)
             .summary(format!("Lists or watches {plural}."))
             .query::<ListQuery>()
+            .without(refused)
             .response::<DocumentList>(200)
             .or_events(watch::EVENTS_DOC)
     };
@@ -151,6 +155,7 @@ fn kind_routes(routes: &mut ApiRoutes, kind: Kind) {
     let get = read_op(&one, &format!("get{kind}"))
         .summary(format!("Gets a {kind}, unless `If-None-Match` names its ETag."))
         .query::<GetQuery>()
+        .without(refused)
         .schema_response(200, object.clone())
         .empty_response(304);
     routes.add(objects::get.layer(Extension(kind)), extent.needs(Read, kind), get);

@@ -223,6 +223,7 @@ pub struct AccessMatrixQuery {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub caller: Option<String>,
     /// The number of services to skip.
+    #[schemars(range(max = u32::MAX))]
     pub offset: u32,
 }
 

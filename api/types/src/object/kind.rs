@@ -95,7 +95,7 @@ macro_rules! kinds {
                 match self { $(Kind::$variant => generator.subschema_for::<$spec>()),+ }
             }
 
-            pub(super) fn parse_spec(self, subject: &str, spec: Value) -> Result<Spec, Error> {
+            pub(super) fn parse_spec(self, subject: &str, spec: &Value) -> Result<Spec, Error> {
                 match self { $(Kind::$variant => parse(subject, spec).map(Spec::$variant)),+ }
             }
 

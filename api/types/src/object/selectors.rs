@@ -57,17 +57,10 @@ pub(super) fn check(field: fmt::Arguments<'_>, value: &Value) -> Result<(), Fiel
                 Some(_) | None => check(field, value),
             }
         }),
-        Value::Array(items) => items.iter().enumerate().try_for_each(|(at, item)| {
-            let field = format_args!("{field}[{at}]");
-            // serde reads `[]` as a struct whose fields all have their defaults.
-            if item.is_array() {
-                return invalid(
-                    field.to_string(),
-                    "is a list inside a list; remove the inner brackets",
-                );
-            }
-            check(field, item)
-        }),
+        Value::Array(items) => items
+            .iter()
+            .enumerate()
+            .try_for_each(|(at, item)| check(format_args!("{field}[{at}]"), item)),
         Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => Ok(()),
     }
 }

@@ -91,6 +91,16 @@ fn an_empty_selector_is_rejected_in_policies() {
 }
 
 #[test]
+fn a_list_is_not_read_as_an_object() {
+    for (spec, field) in [(r#"{"namespaces": [], "budget": [5]}"#, "spec.budget"), ("[[]]", "spec")]
+    {
+        let head = r#""apiVersion": "rialto.dev/v1alpha1", "kind": "Workspace""#;
+        let document = format!(r#"{{{head}, "metadata": {{"name": "a"}}, "spec": {spec}}}"#);
+        check(&document, &format!("Workspace a: field `{field}"));
+    }
+}
+
+#[test]
 fn a_route_may_have_empty_matches_as_the_gateway_api_allows() {
     let spec =
         serde_json::json!({ "rules": [{ "matches": [] }, { "matches": [{ "headers": [] }] }] });
