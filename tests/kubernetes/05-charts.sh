@@ -61,7 +61,8 @@ expect 'outboundOnly: true' render --set gateway.outboundOnly=true
 [ "$(render --set gateway.outboundOnly=true | grep -c 'type: LoadBalancer')" = 0 ]
 [ "$(render --set proxySecret=proxy | grep -c 'name: RIALTO_PROXY')" = 3 ]
 # As `helm upgrade --reuse-values` has it from a chart without the values.
-[ "$(render --set crds.policies=null | grep -c 'helm.sh/resource-policy: keep')" = 5 ]
+[ "$(render --set crds.policies=null | grep -c 'helm.sh/resource-policy: keep')" = \
+  "$(grep -c '^kind: CustomResourceDefinition' deploy/helm/rialto/files/policy-crds.yaml)" ]
 expect 'aggregate-to-admin' render --set rbac=null
 # The API server accepts what every option renders. It has the CRDs already.
 render --set crds.policies=false,networkPolicy.enabled=true,dns.podLabels.team=platform,agent.podAnnotations.a=b \

@@ -10,8 +10,11 @@ KUBEBOX_EAST=${KUBEBOX_EAST:-east 1} KUBEBOX_WEST=${KUBEBOX_WEST:-west 2}
 
 # Ends what was started; on a failure says what there was.
 end() {
-  local status=$?
-  [ "$status" = 0 ] || [ "$status" = 75 ] || report >&2 || true
+  local status=$? command=$BASH_COMMAND
+  if [ "$status" != 0 ] && [ "$status" != 75 ]; then
+    report >&2 || true
+    echo "failed: $command" >&2
+  fi
   if [ -z "${KEEP:-}" ]; then
     for process in "${started[@]}" $bridge; do kill "$process" 2>/dev/null || true; done
     for cluster in "${mine[@]}"; do "$KUBEBOX" down $cluster >/dev/null 2>&1 || true; done
