@@ -36,6 +36,9 @@ pub(crate) const LINGER_TIME_MAX: Duration = Duration::from_secs(5);
 /// How long a provider counts as read-only, if it neither closes the connection nor takes the
 /// event back. Providers close an idle connection after this time.
 pub(crate) const READ_ONLY_TIME_MAX: Duration = Duration::from_secs(180);
+/// How long it still does after closing that connection. Its listener closes on another thread,
+/// and a call that enters the backlog meanwhile would be lost.
+pub(crate) const READ_ONLY_AFTER_CLOSE: Duration = Duration::from_secs(1);
 /// Reads of an idle connection before it counts as unusable, and the size of each. A provider
 /// sends at most a few events of about 20 bytes.
 pub(crate) const IDLE_READS_MAX: usize = 4;

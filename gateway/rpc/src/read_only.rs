@@ -1,7 +1,7 @@
 //! The Dubbo providers that have sent the read-only event, with which they announce their stop.
 //!
-//! As in Dubbo, the event holds while the connection that brought it is open. A provider that
-//! restarts at the same address therefore gets calls again at once.
+//! As in Dubbo, the event ends with the connection that brought it, so a provider that restarts at
+//! the same address gets calls again.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -72,6 +72,7 @@ enum EventConnection {
         tls: Option<Rc<SocketTls>>,
         since: Instant,
     },
+    ClosedAt(Instant),
 }
 
 impl EventConnection {
@@ -79,10 +80,13 @@ impl EventConnection {
         match self {
             Self::InCall(call) => call.strong_count() > 0,
             Self::Idle { stream, tls, since } => {
-                since.elapsed() < limits::READ_ONLY_TIME_MAX
-                    && IdleState::read(Protocol::Dubbo, stream, tls.as_deref())
-                        != IdleState::Unusable
+                let is_current = since.elapsed() < limits::READ_ONLY_TIME_MAX;
+                if IdleState::read(Protocol::Dubbo, stream, tls.as_deref()) == IdleState::Unusable {
+                    *self = Self::ClosedAt(Instant::now());
+                }
+                is_current
             }
+            Self::ClosedAt(time) => time.elapsed() < limits::READ_ONLY_AFTER_CLOSE,
         }
     }
 }

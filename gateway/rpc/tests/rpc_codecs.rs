@@ -218,7 +218,7 @@ async fn a_draining_gateway_closes_a_connection_after_its_open_calls() {
 }
 
 #[tokio::test]
-async fn a_provider_is_read_only_until_it_closes_the_connection_that_said_so() {
+async fn a_provider_is_read_only_until_a_second_after_it_closes_the_connection_that_said_so() {
     let (mut stream, mut provider) = connected().await;
     let address = stream.peer_addr().expect("connected");
     let (budget, scratch) = (MemoryBudget::default(), ScratchBuffer::default());
@@ -244,7 +244,10 @@ async fn a_provider_is_read_only_until_it_closes_the_connection_that_said_so() {
     drop(mark);
     assert!(providers.contains(address));
     drop(provider);
+    tokio::time::pause();
+    let closed = tokio::time::Instant::now();
     while providers.contains(address) {
-        tokio::task::yield_now().await;
+        tokio::time::advance(std::time::Duration::from_millis(100)).await;
     }
+    assert!((1..100).contains(&closed.elapsed().as_secs()), "{:?}", closed.elapsed());
 }
