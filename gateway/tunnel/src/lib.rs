@@ -232,6 +232,15 @@ impl TunnelConnection {
         }
     }
 
+    /// Pings the peer, and resolves when it has replied or the connection is lost.
+    async fn replied(&self) {
+        let received = self.stats().replies;
+        while self.stats().replies == received && !self.is_closed() {
+            self.ping();
+            sleep(limits::TUNNEL_TICK).await;
+        }
+    }
+
     /// Makes a peer that can be reached send a reply. An unresponsive one is being probed anyway.
     pub fn ping(&self) {
         if !self.is_unresponsive() {

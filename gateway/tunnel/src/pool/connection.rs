@@ -350,5 +350,10 @@ async fn recycle_after_peak(connection: &TunnelConnection, renew: Option<&Notify
 
 async fn retired_and_empty(connection: &TunnelConnection) {
     connection.load().retired().await;
+    connection.load().idle().await;
+    // During an outage, the peer has not heard of the retirement and may have opened streams.
+    // The first reply shows that the path works; by the second, the peer has resent what was lost.
+    connection.replied().await;
+    connection.replied().await;
     connection.drained().await;
 }

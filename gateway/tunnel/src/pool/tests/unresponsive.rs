@@ -21,6 +21,27 @@ async fn new_flows_avoid_an_unresponsive_peer_while_its_connections_stay_open() 
     }
 }
 
+/// The peer may have opened streams that have not arrived.
+#[tokio::test]
+async fn a_connection_that_is_retired_during_an_outage_stays_open() {
+    local(async |transport| {
+        let authority = Authority::new();
+        let mut east = Gateway::start(transport, &authority, "east", "a");
+        let west = Gateway::start(transport, &authority, "west", "b");
+        east.dial(&west);
+        east.up(2).await;
+
+        west.pool.endpoint().freeze();
+        east.pool.inner.peers.borrow_mut().values_mut().for_each(|it| it.retire_if(|_| true));
+        let pooled = east.pool.inner.peers.borrow()[&west.id].connections[0].connection.clone();
+        tokio::select! {
+            () = pooled.stalled() => {}
+            reason = pooled.closed() => panic!("{transport}: {reason:?}"),
+        }
+    })
+    .await;
+}
+
 #[tokio::test]
 async fn a_peer_is_given_up_early_if_another_gateway_of_its_cluster_responds() {
     let test = async {
