@@ -6,8 +6,12 @@ from dataclasses import dataclass
 # EX_TEMPFAIL: the suite lacks a prerequisite. `make` exits with 2, but prints its recipe's status.
 CANNOT_RUN = 75
 MAKE_CANNOT_RUN = re.compile(rf"^make.*: \*\*\* \[.*\] Error {CANNOT_RUN}$", re.MULTILINE)
-# The closing lines of pytest and cargo test, and those of Node.js's runner.
-SUMMARY = re.compile(r"^(?:=+ .* in [\d.]+s.* =+|test result: .*|ℹ (?:pass|skipped) \d+)$", re.M)
+# The closing lines of pytest, cargo test and Node.js's runner, and schemathesis's count of cases.
+SUMMARY = re.compile(
+    r"^(?:=+ .* in [\d.]+s.* =+|test result: .*|ℹ (?:pass|skipped) \d+)$"
+    r"|\d+ generated, \d+ passed",
+    re.MULTILINE,
+)
 SKIPPED_CHECK = re.compile(r"^(?: *[\d.]+ s +)?skipped: ", re.MULTILINE | re.IGNORECASE)
 
 

@@ -159,6 +159,7 @@ def test_a_suite_that_hangs_is_stopped(repository: Repository) -> None:
         ("=== 2 skipped in 0.10s ===", "could not run"),
         ("test result: ok. 0 passed; 0 failed; 0 ignored; 90 filtered out", "could not run"),
         ("test result: ok. 0 passed; 0 failed\ntest result: ok. 1 passed; 0 failed", "passed"),
+        ("  16 generated, 16 passed, 2 skipped\n=== 2 warnings in 308.79s ===", "passed"),
         ("ℹ pass 0\nℹ skipped 4", "could not run"),
         ("  12.5 s  SKIPPED: it needs Traefik\npassed", "passed, 1 skipped"),
     ],
