@@ -47,7 +47,7 @@ crds=$(module_directory sigs.k8s.io/gateway-api)/config/crd/experimental
 for crd in "$crds"/gateway.networking.k8s.io_*.yaml; do
   [[ $crd == *_vap_* ]] || k "$EAST" apply --server-side -f "$crd" >/dev/null
 done
-k "$EAST" wait --for condition=Established crd --all --timeout 60s >/dev/null
+await_crds "$EAST"
 step "the cluster has Gateway API's CRDs and the suite's images"
 
 # The chart grants access to Secrets only in namespaces that exist.

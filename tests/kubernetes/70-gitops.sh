@@ -49,7 +49,7 @@ edit_policy() { in_store "$1" patch "$2" --type merge -p "{\"spec\": $3}"; }
 # The agents have run without Gateway API, and find it by themselves.
 for config in "$EAST" "$WEST"; do
   k "$config" apply --server-side -f "$route_crd" >/dev/null
-  k "$config" wait crd/httproutes.gateway.networking.k8s.io --for condition=Established >/dev/null
+  await_crds "$config"
   k "$config" apply -k "$example" >/dev/null
 done
 for config in "$EAST" "$WEST"; do
@@ -179,7 +179,7 @@ until_has "overprovisioningPercent: 400" r get failoverpolicy store/web --output
 expect "web-buyers" stated
 expect "403" fetch "$WEST" guest
 k "$EAST" apply --server-side --field-manager helm -f "$work/policy-crd.json" >/dev/null
-k "$EAST" wait "$policy_crd" --for condition=Established >/dev/null
+await_crds "$EAST"
 until_has "store/web-buyers: orphan in effect" checked
 expect "403" fetch "$WEST" guest
 for config in "$EAST" "$WEST"; do k "$config" apply -k "$example" >/dev/null; done

@@ -216,9 +216,12 @@ gateway_api_crds() {
     python3 -c 'import json, sys; print(json.load(sys.stdin)["Dir"] + "/config/crd/standard")'
 }
 
+# await_crds KUBECONFIG: `kubectl wait` fails at once for a CRD that has no conditions yet.
+await_crds() { until_has "condition met" k "$1" wait --for condition=Established crd --all; }
+
 install_gateway_api() {
   k "$1" apply --server-side -f "$(gateway_api_crds)" >/dev/null
-  k "$1" wait --for condition=Established crd --all --timeout 60s >/dev/null
+  await_crds "$1"
 }
 
 install_dns() {
