@@ -23,4 +23,7 @@ until_has "forZones" k "$EAST" --namespace rialto get endpointslices --selector 
 until_has "hello from west" call "$EAST" client hello.shop.svc.clusterset.local
 distribution null
 label_nodes topology.kubernetes.io/zone-
+for config in "$EAST" "$WEST"; do
+  k "$config" annotate services --all --all-namespaces rialto.test/zone- >/dev/null
+done
 step "gateways and kube-proxy keep the calls of a Service with trafficDistribution in their zone"
