@@ -9,10 +9,12 @@ use crate::message::PeerMessage;
 impl TunnelPool {
     /// The peers that a new process should be able to dial too.
     pub fn dialled_peers(&self) -> Vec<PeerId> {
+        // Either side can dial through a relay.
+        let can_be_dialled = |it: &PeerConnection| it.is_dialled() || it.relay.is_some();
         self.wanted_peers(|peer| {
             !peer.draining
                 && !peer.is_stopping
-                && peer.connections.iter().any(|it| it.is_dialled() && it.is_current())
+                && peer.connections.iter().any(|it| can_be_dialled(it) && it.is_current())
         })
     }
 

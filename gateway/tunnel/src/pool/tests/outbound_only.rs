@@ -114,6 +114,9 @@ async fn a_relayed_connection_has_the_identities_of_its_ends_and_closes_with_the
         until("the relay", || left.is_connected(&right_id) && right.is_connected(&left_id)).await;
         assert_eq!(caller_seen_by(&left, &right_id).await, left_id.to_string());
         assert_eq!(caller_seen_by(&right, &left_id).await, right_id.to_string());
+        // A reload of either end waits for it, whichever has dialled.
+        assert!(left.dialled_peers().contains(&right_id));
+        assert!(right.dialled_peers().contains(&left_id));
 
         // The ends still believe that it may relay.
         hub.set_relays(BTreeSet::new(), false);
