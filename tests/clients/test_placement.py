@@ -53,7 +53,8 @@ class Site:
         self.ohio = self.join("ohio", "us", 0.09)
 
     def join(self, name, region, price, binary=None, delay=0):
-        cluster = self.federation.declare(name, "quic")
+        # The first release has no setting for the transport.
+        cluster = self.federation.declare(name, "auto" if binary else "quic")
         cluster.spec |= {"region": region, "egressPrices": {"*": price}}
         self.federation.apply([cluster.resource()])
         home = self.federation.directory / name
