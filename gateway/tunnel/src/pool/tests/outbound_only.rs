@@ -106,7 +106,8 @@ async fn a_worker_borrows_the_connections_and_reports_that_another_has_accepted(
 async fn a_relayed_connection_has_the_identities_of_its_ends_and_closes_with_the_permission() {
     local(async |transport| {
         let gateways = three_clusters(transport);
-        let [left_id, right_id, _] = gateways.each_ref().map(|it| it.id.clone());
+        let [left_id, right_id, hub_id] = gateways.each_ref().map(|it| it.id.clone());
+        let peers_of_right = [gateways[0].as_outbound_only(), (hub_id, gateways[2].advertised())];
         let [left, right, hub] = gateways.map(Gateway::serve);
         left.set_relays(hub_cluster(), false);
         right.set_relays(hub_cluster(), false);
@@ -114,8 +115,8 @@ async fn a_relayed_connection_has_the_identities_of_its_ends_and_closes_with_the
         until("the relay", || left.is_connected(&right_id) && right.is_connected(&left_id)).await;
         assert_eq!(caller_seen_by(&left, &right_id).await, left_id.to_string());
         assert_eq!(caller_seen_by(&right, &left_id).await, right_id.to_string());
-        // A reload of either end waits for it, whichever has dialled.
-        assert!(left.dialled_peers().contains(&right_id));
+        // A reload waits for it, also at the end that has not dialled.
+        right.set_peers(&peers_of_right.into());
         assert!(right.dialled_peers().contains(&left_id));
 
         // The ends still believe that it may relay.
