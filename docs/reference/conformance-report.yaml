@@ -1,5 +1,5 @@
 apiVersion: gateway.networking.k8s.io/v1
-date: "2027-01-02T15:49:18Z"
+date: "2027-01-04T17:57:51Z"
 gatewayAPIChannel: experimental
 gatewayAPIVersion: v1.6.3
 implementation:
@@ -8,7 +8,7 @@ implementation:
   organization: rialto
   project: rialto
   url: none
-  version: 096b0042-dirty
+  version: fa770906
 kind: ConformanceReport
 mode: default
 profiles:
