@@ -8,9 +8,11 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+use rialto_types::resource::service::AppProtocol;
 use siphasher::sip::SipHasher24;
 
 use crate::adapter::{Instance, OWNER_KEY, PublishedService, RenderError};
+use crate::limits;
 
 const KEY_PREFIX: &str = "dubbo.rialto.dev/";
 
@@ -133,6 +135,11 @@ impl ProviderUrl {
             (OWNER_KEY, owner),
         ];
         url.parameters.extend(added.map(|(key, value)| (key.into(), value.into())));
+        // As TCP, a connection stays with one provider. A consumer gives up a URL for a minute
+        // when the providers of all its connections have said that they stop.
+        if url.protocol == "dubbo" && service.protocol == AppProtocol::Tcp {
+            url.parameters.insert("shareconnections".into(), limits::DUBBO_CONNECTIONS.to_string());
+        }
         Ok(url)
     }
 }

@@ -2,6 +2,7 @@
 //! its data on each line. `Greeter_App` registers in both of Dubbo's ways, `by-app` by application.
 
 use expect_test::expect;
+use rialto_types::resource::service::AppProtocol;
 use serde_json::{Value, json};
 
 use super::ZookeeperConfig;
@@ -134,6 +135,26 @@ fn a_dubbo_service_is_published_by_interface_and_read_back_as_ours() {
     assert!(records.iter().all(|record| record.id.starts_with(start)), "{records:?}");
     let [instance] = &read_back(&records)[..] else { panic!("{records:?}") };
     assert_eq!((instance.owner(), &instance.exported_metadata), (Some("east"), &metadata));
+}
+
+#[test]
+fn a_consumer_opens_several_connections_only_to_a_dubbo_port_that_is_carried_as_tcp() {
+    let cases = [
+        ("dubbo:///a.B", AppProtocol::Tcp, true),
+        ("dubbo:///a.B?shareconnections=1000", AppProtocol::Tcp, true),
+        ("dubbo:///a.B", AppProtocol::Dubbo, false),
+        ("tri:///a.B", AppProtocol::Tcp, false),
+    ];
+    for (entry, protocol, has_several) in cases {
+        let service =
+            PublishedService { protocol, ..example("a", &[("dubbo.rialto.dev/a", entry)]) };
+        let records = layout().render("east", &service).expect("valid");
+        assert_eq!(
+            records[0].id.contains("%26shareconnections%3D3%26"),
+            has_several,
+            "{records:?}"
+        );
+    }
 }
 
 #[test]
