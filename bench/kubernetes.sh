@@ -17,7 +17,10 @@ state=$(dirname "$("$KUBEBOX" up "$name" "$number")")
 for crd in deploy/helm/rialto/crds/*.yaml; do
   "$KUBEBOX" kubectl "$name" apply -f "$crd" >/dev/null
 done
-"$KUBEBOX" kubectl "$name" wait --for condition=Established crd --all --timeout 60s >/dev/null
+are_established() { "$KUBEBOX" kubectl "$name" wait --for condition=Established crd --all >/dev/null; }
+# `kubectl wait` fails at once for a CRD that has no conditions yet.
+for _ in $(seq 10); do are_established 2>/dev/null && break; sleep 1; done
+are_established
 for part in lb kubelet proxy scheduler controller-manager; do kill "$(cat "$state/pid/$part")"; done
 ${CARGO:-cargo} bench --workspace --locked --bench kubernetes -- \
   --server "172.30.$number.2:6443" --ca "$state/certs/apiserver.crt" --token "$state/token" "$@"

@@ -33,7 +33,12 @@ else
   done
   until_has "is finished" r upgrade finish
   step "both charts were upgraded from 508d764, and the control plane has one node still"
+  # That release's gateways stop after 5 s, before the EndpointSlices of many imports have changed.
+  end_writes
+  end_load
+  step "$lost calls failed while the pods of 508d764 stopped"
 
+  begin_load
   b create secret generic admin --from-file "token=$token" >/dev/null
   h "$WEST" upgrade rialto-bridge deploy/helm/rialto-bridge --namespace rialto-bridge --reuse-values \
     --set adminTokenSecret=admin,bootstrap=false
@@ -42,5 +47,5 @@ else
   step "the control plane has grown to three nodes"
   end_writes
   end_load
-  step "$lost calls failed during the upgrade from 508d764"
+  [ "$lost" = 0 ]
 fi

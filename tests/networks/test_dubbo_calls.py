@@ -35,6 +35,7 @@ REGISTERED, NEXT = ("20881", "20882"), "20883"
 class Fleets:
     hub: Site
     shop: Site
+    shop_zookeeper: ZooKeeper
     providers: dict[str, Program]
     consumer: Program
 
@@ -115,7 +116,7 @@ def fleets(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Fleets]:
         wait_for("the URL", lambda: any("/providers/" in it for it in zookeeper.published()))
         shop.wait_until_served_by(hub)
         command = java.java(shop, "dubbo", "rialto.Calls", "repeat", REGISTRY)
-        fleets = Fleets(hub, shop, providers, Program(shop, "consumer", command))
+        fleets = Fleets(hub, shop, zookeeper, providers, Program(shop, "consumer", command))
         wait_for("both providers", lambda: set(REGISTERED) <= set(fleets.results()))
         yield fleets
 
@@ -182,3 +183,20 @@ def test_a_rolling_restart_fails_no_call(fleets: Fleets, backend: str) -> None:
         results = Counter(fleets.results()[first:])
     print(backend, results)
     assert set(results) == set(REGISTERED)
+
+
+def test_as_tcp_a_consumer_is_still_served_after_one_provider_stops(fleets: Fleets) -> None:
+    """Runs last, because it changes the port's protocol and leaves a provider stopped."""
+    hub, shop = fleets.hub, fleets.shop
+    fleets.consumer.stop()
+    hub.config["agent"]["discovery"]["sources"][0]["services"]["worker"]["protocol"] = "tcp"
+    hub.start(1, {"listen": f"{HUB}:{PORT}"})
+    published = fleets.shop_zookeeper.published
+    wait_for("the new URL", lambda: any("shareconnections" in it for it in published()))
+    fleets.wait_for_endpoints("worker", 2)
+    shop.wait_until_served_by(hub)
+    fleets.consumer = Program(shop, "tcp-consumer", fleets.consumer.command)
+    assert set(fleets.next_results(40)) == set(REGISTERED)
+
+    fleets.providers[REGISTERED[0]].stop()
+    assert set(fleets.next_results(40)) == {REGISTERED[1]}
