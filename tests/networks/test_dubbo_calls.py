@@ -195,6 +195,9 @@ def test_as_tcp_a_consumer_is_still_served_after_one_provider_stops(fleets: Flee
     wait_for("the new URL", lambda: any("shareconnections" in it for it in published()))
     fleets.wait_for_endpoints("worker", 2)
     shop.wait_until_served_by(hub)
+    # By default, all connections may happen to reach one provider.
+    balancing = {"targetRefs": [reference("worker")], "balancing": {"algorithm": "RoundRobin"}}
+    hub.federation.apply([resource("TrafficPolicy", "worker", balancing)])
     fleets.consumer = Program(shop, "tcp-consumer", fleets.consumer.command)
     assert set(fleets.next_results(40)) == set(REGISTERED)
 

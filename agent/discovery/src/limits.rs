@@ -170,9 +170,9 @@ pub(crate) const ZOOKEEPER_RESYNC: Duration = Duration::from_secs(300);
 pub(crate) const ZOOKEEPER_REQUESTS_CONCURRENT_MAX: usize = 16;
 /// Nodes that are kept: 50,000 instances with four Dubbo interfaces each.
 pub(crate) const ZOOKEEPER_NODES_MAX: usize = 250_000;
-/// Connections that a Dubbo consumer opens to a port that is carried as TCP. It uses them in turn,
-/// so its default of three attempts reaches each.
-pub(crate) const DUBBO_CONNECTIONS: usize = 3;
+/// Connections that a Dubbo consumer opens to a port that is carried as TCP. With two providers
+/// that are chosen at random, all lead to the one that stops once in 256 times.
+pub(crate) const DUBBO_CONNECTIONS: usize = 8;
 
 // findings
 

@@ -150,7 +150,7 @@ fn a_consumer_opens_several_connections_only_to_a_dubbo_port_that_is_carried_as_
             PublishedService { protocol, ..example("a", &[("dubbo.rialto.dev/a", entry)]) };
         let records = layout().render("east", &service).expect("valid");
         assert_eq!(
-            records[0].id.contains("%26shareconnections%3D3%26"),
+            records[0].id.contains("%26shareconnections%3D8%26"),
             has_several,
             "{records:?}"
         );
