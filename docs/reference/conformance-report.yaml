@@ -1,5 +1,5 @@
 apiVersion: gateway.networking.k8s.io/v1
-date: "2027-01-04T17:57:51Z"
+date: "2027-01-04T22:16:34Z"
 gatewayAPIChannel: experimental
 gatewayAPIVersion: v1.6.3
 implementation:
@@ -8,7 +8,7 @@ implementation:
   organization: rialto
   project: rialto
   url: none
-  version: fa770906
+  version: c3171889
 kind: ConformanceReport
 mode: default
 profiles:

@@ -87,7 +87,8 @@ step "a pod of east called a service that is registered only in Consul"
 get --request PUT http://$host:8500/v1/agent/service/deregister/orders
 delete_fleet() { r delete cluster fleet && echo "the fleet is deleted"; }
 until_has "the fleet is deleted" delete_fleet
-kill "${fleet_processes[@]}" 2>/dev/null || true
-wait "${fleet_processes[@]}" || true
+# Consul can hang after SIGTERM.
+kill -KILL "${fleet_processes[@]}" 2>/dev/null || true
+wait "${fleet_processes[@]}" 2>/dev/null || true
 until_has "1 pair of clusters is connected" checked
 step "the fleet has left"
