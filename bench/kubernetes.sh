@@ -17,7 +17,9 @@ state=$(dirname "$("$KUBEBOX" up "$name" "$number")")
 for crd in deploy/helm/rialto/crds/*.yaml; do
   "$KUBEBOX" kubectl "$name" apply -f "$crd" >/dev/null
 done
-are_established() { "$KUBEBOX" kubectl "$name" wait --for condition=Established crd --all >/dev/null; }
+are_established() {
+  "$KUBEBOX" kubectl "$name" wait --for condition=Established crd --all >/dev/null
+}
 # `kubectl wait` fails at once for a CRD that has no conditions yet.
 for _ in $(seq 10); do are_established 2>/dev/null && break; sleep 1; done
 are_established
