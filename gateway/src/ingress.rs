@@ -6,7 +6,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::rc::Rc;
 use std::sync::Arc;
-use std::task::{Context, Poll, Waker};
 use std::time::Instant;
 use std::{fmt, io};
 
@@ -21,7 +20,7 @@ use rialto_types::resource::service::Transport;
 use rialto_types::snapshot::Snapshot;
 use rialto_wire::listener::{back_off, stop_accepting};
 use rialto_wire::reload::{self, Phase, sockets};
-use socket2::{Socket, Type};
+use socket2::{SockRef, Socket, Type};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::task::AbortHandle;
 
@@ -364,8 +363,7 @@ impl IngressListener {
         self.tasks.iter().for_each(AbortHandle::abort);
         for socket in self.sockets.iter().filter(|_| reload::phase() == Phase::Serving) {
             stop_accepting(socket);
-            let mut context = Context::from_waker(Waker::noop());
-            while let Poll::Ready(Ok((stream, source))) = socket.poll_accept(&mut context) {
+            while let Ok((stream, source)) = accept_queued(socket) {
                 handlers.accept(stream, source, &self.target);
             }
         }
@@ -483,6 +481,14 @@ async fn accept_loop(handlers: ListenerHandlers, socket: Arc<TcpListener>, targe
             Err(error) => back_off(&error).await,
         }
     }
+}
+
+/// Asks the kernel directly. Tokio accepts only what it has been told of, and 128 times in a row.
+fn accept_queued(listener: &TcpListener) -> io::Result<(TcpStream, SocketAddr)> {
+    let (socket, source) = SockRef::from(listener).accept()?;
+    socket.set_nonblocking(true)?;
+    let source = source.as_socket().ok_or(io::ErrorKind::InvalidData)?;
+    Ok((TcpStream::from_std(socket.into())?, source))
 }
 
 /// The first address of this host that the local table lists as a caller.

@@ -1,6 +1,5 @@
 use rialto_types::resource::service::ServicePort;
 use rialto_types::snapshot::{FailoverEntry, ServiceEntry};
-use socket2::SockRef;
 
 use super::*;
 use crate::limits;
@@ -16,6 +15,30 @@ async fn accepted_connections_inherit_the_listeners_socket_options() {
     assert!(socket.keepalive().expect("an option"));
     assert_eq!(socket.tcp_keepalive_time().expect("an option"), limits::TCP_KEEPALIVE);
     drop(client);
+}
+
+#[tokio::test]
+async fn closing_accepts_connections_that_the_runtime_has_not_noticed_yet() {
+    let accepted = Rc::new(Cell::new(0));
+    let count = Rc::clone(&accepted);
+    let handlers = ListenerHandlers {
+        on_accept: Rc::new(move |downstream| {
+            assert!(SockRef::from(&downstream.stream).nonblocking().expect("an option"));
+            count.set(count.get() + 1);
+        }),
+        spawn_udp: Rc::new(|_| unreachable!("the listener is for TCP")),
+        host_address: HostAddress::default(),
+    };
+    let socket = listen((Ipv4Addr::LOCALHOST, 0).into()).expect("listens");
+    let address = socket.local_addr().expect("bound");
+    let owner = VipKey::service(&"books/reviews".parse().expect("a service name"));
+    let target = ListenerTarget { address: address.ip(), owner, port: 80 };
+    let sockets = vec![Arc::new(socket)];
+    let listener = IngressListener { target, sockets, tasks: Vec::new(), claim: None };
+
+    let clients = [(); 3].map(|()| std::net::TcpStream::connect(address).expect("listening"));
+    listener.close(&handlers);
+    assert_eq!(accepted.get(), clients.len());
 }
 
 #[test]
