@@ -142,10 +142,12 @@ def datagram_sizes(address: Address) -> bool:
 
 
 def several_replies(address: Address) -> bool:
-    with udp_socket(address) as client:
-        client.settimeout(TIMEOUT)
-        client.send(b"thrice")
-        return [client.recv(100) for _ in range(3)] == [b"thrice"] * 3
+    """Tries up to three ports: an outage may lose a datagram, and a late reply must not count."""
+    for _ in range(3):
+        with udp_socket(address) as client, suppress(TimeoutError):
+            client.send(b"thrice")
+            return [client.recv(100) for _ in range(3)] == [b"thrice"] * 3
+    return False
 
 
 def many_source_ports(address: Address, count: int) -> bool:

@@ -154,7 +154,7 @@ end_load() {
     read -r good failed reasons < <(tail -1 "$work/load-$name" | python3 -c '
 import json, sys
 told = json.load(sys.stdin)
-print(told["good"], sum(told["failed"].values()), told["reasons"] or "")')
+print(told["good"], sum(told["failed"].values()), told["failed"] or "", told["reasons"] or "")')
     step "$name: $good good, $failed failed $reasons"
     [ "$good" -gt 0 ]
     lost=$((lost + failed))
