@@ -132,6 +132,8 @@ pub struct ConnectionStats {
     /// Changes with each acknowledgement or pong, and with flow data, behind which those may wait.
     /// It ignores keep-alives and messages, which a peer also sends while nothing reaches it.
     pub replies: u64,
+    /// Acknowledged packets or pongs. Only these show that what is sent reaches the peer.
+    pub acknowledgements: u64,
     pub mtu: u16,
 }
 

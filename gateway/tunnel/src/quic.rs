@@ -164,6 +164,7 @@ impl QuicConnection {
             bytes_delivered: (stats.udp_tx.bytes + stats.udp_rx.bytes)
                 .saturating_sub(stats.path.lost_bytes),
             replies: state.replies(),
+            acknowledgements: congestion::acked_packets(&state.connection),
             mtu: stats.path.current_mtu,
         }
     }

@@ -159,6 +159,7 @@ impl TlsConnection {
 
     pub fn stats(&self) -> ConnectionStats {
         let stats = *self.shared.tcp_stats.lock();
+        let mux = self.mux();
         ConnectionStats {
             round_trip: stats.round_trip,
             round_trip_min: stats.round_trip_min,
@@ -167,7 +168,8 @@ impl TlsConnection {
             packets_lost: stats.segments_retransmitted,
             bytes_sent: stats.bytes_acked + stats.segments_retransmitted * u64::from(stats.mtu),
             bytes_delivered: stats.bytes_acked + stats.bytes_received,
-            replies: self.mux().replies(),
+            replies: mux.replies(),
+            acknowledgements: mux.pongs(),
             mtu: stats.mtu,
         }
     }

@@ -117,9 +117,10 @@ impl<'a> RelaySocket<'a> {
         {
             return;
         }
-        let (began, replies) = (Instant::now(), tunnel.stats().replies);
+        // After an outage, the peer's data can arrive long before ours is sent again.
+        let (began, before) = (Instant::now(), tunnel.stats().acknowledgements);
         tunnel.ping();
-        while tunnel.stats().replies == replies && !tunnel.is_closed() {
+        while tunnel.stats().acknowledgements == before && !tunnel.is_closed() {
             sleep(began.elapsed().min(limits::TUNNEL_KEEP_ALIVE)).await;
         }
         // Lost data is sent again only now.

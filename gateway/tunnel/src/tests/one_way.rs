@@ -8,7 +8,7 @@ use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use super::*;
 
 #[tokio::test]
-async fn messages_from_a_peer_that_receives_nothing_are_not_replies() {
+async fn a_peer_that_receives_nothing_neither_replies_nor_acknowledges() {
     on_each_transport(async |transport| {
         let authority = Authority::new();
         let server = endpoint(transport, &authority.tls("west.rialto"));
@@ -20,9 +20,14 @@ async fn messages_from_a_peer_that_receives_nothing_are_not_replies() {
             let (outbound, inbound) =
                 tokio::join!(client.dial(transport, address, "west.rialto"), accept);
             let (outbound, inbound) = (outbound.expect("dials"), inbound.expect("accepts"));
-            let before = outbound.stats().replies;
+            let (mut request, mut response) = outbound.open().await.expect("opens");
+            request.write_chunk("x".into()).await.expect("writes");
+            let (mut flow, _request) = inbound.accept().await.expect("accepts");
+            let before = outbound.stats();
             outbound.ping();
-            until("a reply on a working path", || outbound.stats().replies != before).await;
+            let is_acknowledged = || outbound.stats().acknowledgements != before.acknowledgements;
+            until("an acknowledgement on a working path", is_acknowledged).await;
+            assert_ne!(outbound.stats().replies, before.replies);
 
             is_cut.set(true);
             let mut send = inbound.open_control().await.expect("opens");
@@ -36,6 +41,12 @@ async fn messages_from_a_peer_that_receives_nothing_are_not_replies() {
             }
             // The first messages may still acknowledge packets from before the cut.
             assert_eq!(counts[3], counts[9], "{transport}: {counts:?}");
+
+            let before = outbound.stats();
+            flow.write_chunk("data".into()).await.expect("writes");
+            response.read_chunks(&mut [Bytes::new()]).await.expect("reads");
+            assert_ne!(outbound.stats().replies, before.replies, "{transport}");
+            assert_eq!(outbound.stats().acknowledgements, before.acknowledgements, "{transport}");
         };
         tokio::select! {
             () = test => {}

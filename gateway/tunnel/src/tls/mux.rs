@@ -63,6 +63,7 @@ pub(super) struct Mux {
     pings: u32,
     /// Pongs, and the data of any flow, behind which a pong may be waiting.
     replies: u64,
+    pongs: u64,
     probe: RttProbe,
     pong_due: Option<u32>,
     drain: DrainPing,
@@ -101,6 +102,7 @@ impl Mux {
             shared_window: (version == TunnelVersion::V1).then(|| TlsV1Window::new(budget)),
             pings: 0,
             replies: 0,
+            pongs: 0,
             probe: RttProbe::default(),
             pong_due: None,
             drain: DrainPing::Idle,
@@ -113,6 +115,10 @@ impl Mux {
 
     pub(super) fn replies(&self) -> u64 {
         self.replies
+    }
+
+    pub(super) fn pongs(&self) -> u64 {
+        self.pongs
     }
 
     /// On a slow link, one record of flow data takes longer than a call waits for a reply.
@@ -504,6 +510,7 @@ impl Mux {
             DecodedFrame::Frame(ControlFrame::Ping { number }) => self.pong_due = Some(number),
             DecodedFrame::Frame(ControlFrame::Pong { number }) => {
                 self.replies += 1;
+                self.pongs += 1;
                 self.probe.handle_pong(number, Instant::now());
                 // A peer replies only to the latest of several pings.
                 if let DrainPing::Sent(sent) = self.drain
