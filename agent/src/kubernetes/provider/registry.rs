@@ -358,7 +358,6 @@ fn convert_port(port: &ServicePort) -> Option<RegistryPort> {
     let protocol = match (protocol(&port.protocol), &*port.app_protocol) {
         ("UDP", _) => AppProtocol::Udp,
         (_, "") => AppProtocol::from_port_name(&port.name),
-        (_, "kubernetes.io/ws") => AppProtocol::Http,
         (_, stated) => AppProtocol::from_kubernetes(stated),
     };
     (port.port > 0).then_some(RegistryPort { name, number: port.port, target: port.port, protocol })

@@ -116,7 +116,7 @@ impl AppProtocol {
     /// `thrift`, which earlier releases carry as TCP, and which do not promise a framed transport.
     pub fn from_kubernetes(app_protocol: &str) -> Self {
         match app_protocol {
-            "http" => AppProtocol::Http,
+            "http" | "kubernetes.io/ws" => AppProtocol::Http,
             "kubernetes.io/h2c" | "grpc" | "h2c" | "http2" => AppProtocol::Http2,
             "rialto.dev/dubbo" => AppProtocol::Dubbo,
             "rialto.dev/thrift" => AppProtocol::Thrift,

@@ -268,11 +268,18 @@ fn match_port(accepted: &[(ImportPort, &ClusterName)], port: &ImportPort) -> Por
     PortMatch::Same
 }
 
-/// Treats different `appProtocol` names for the same known HTTP protocol as equal.
+/// Different `appProtocol` names for the same known protocol are equal. A fleet cannot name an
+/// opaque protocol such as `mysql`, so a port without a name matches any of those.
 fn is_same_app_protocol(one: &ImportPort, other: &ImportPort) -> bool {
-    let parsed = |port: &ImportPort| port.app_protocol.as_deref().map(AppProtocol::from_kubernetes);
-    one.app_protocol == other.app_protocol
-        || parsed(one).is_some_and(|known| known.is_http() && Some(known) == parsed(other))
+    let known = |name: &str| {
+        let protocol = AppProtocol::from_kubernetes(name);
+        (one.protocol == PortProtocol::Tcp && protocol.is_http()).then_some(protocol)
+    };
+    match (one.app_protocol.as_deref(), other.app_protocol.as_deref()) {
+        (None, None) => true,
+        (Some(name), None) | (None, Some(name)) => known(name).is_none(),
+        (Some(a), Some(b)) => a == b || known(a).is_some_and(|it| Some(it) == known(b)),
+    }
 }
 
 /// `NAME:PROTOCOL:NUMBER`, without the name where there is none.

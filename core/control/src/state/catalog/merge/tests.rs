@@ -49,6 +49,37 @@ fn merged<'a>(stated: impl IntoIterator<Item = &'a Stated>) -> Definition {
     merge(stated.into_iter().map(export).collect())
 }
 
+#[test]
+fn app_protocols_conflict_only_if_both_are_named_or_gateways_would_differ() {
+    let (tcp, udp) = (PortProtocol::Tcp, PortProtocol::Udp);
+    for (protocol, one, other, is_same) in [
+        (tcp, None, Some("tcp"), true),
+        (tcp, None, Some("mysql"), true),
+        (tcp, None, Some("kubernetes.io/wss"), true),
+        (udp, None, Some("dns"), true),
+        (udp, None, Some("http"), true),
+        (tcp, Some("http"), Some("kubernetes.io/ws"), true),
+        (tcp, Some("grpc"), Some("kubernetes.io/h2c"), true),
+        (tcp, None, Some("http"), false),
+        (tcp, None, Some("kubernetes.io/ws"), false),
+        (tcp, None, Some("rialto.dev/dubbo"), false),
+        (tcp, Some("http"), Some("grpc"), false),
+        (tcp, Some("mysql"), Some("redis"), false),
+    ] {
+        let port = |name: Option<&str>| ImportPort {
+            name: None,
+            protocol,
+            port: std::num::NonZeroU16::MIN,
+            app_protocol: name.map(String::from),
+        };
+        let cluster = "west".parse().expect("a cluster name");
+        for (older, newer) in [(one, other), (other, one)] {
+            let matched = match_port(&[(port(older), &cluster)], &port(newer));
+            assert_eq!(matches!(matched, PortMatch::Same), is_same, "{older:?} and {newer:?}");
+        }
+    }
+}
+
 proptest! {
     #[test]
     fn the_order_of_arguments_never_matters(stated in services(), shift in 0usize..5) {
