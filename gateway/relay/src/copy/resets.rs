@@ -17,6 +17,7 @@ use rialto_gateway_tunnel::{RecvStream, StreamError, TunnelConnection};
 use tokio::io::{AsyncWriteExt, Interest};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{ReadHalf, WriteHalf};
+use tokio::task::yield_now;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::TcpRelayError;
@@ -105,6 +106,8 @@ impl<'a> RelaySocket<'a> {
         // A failed shutdown leaves the socket's error for the next read.
         self.is_reset.set(!follows_fin(&error) && error.kind() != io::ErrorKind::NotConnected);
         Box::pin(sleep(self.delivery_time)).await;
+        // If the thread was stalled meanwhile, the other direction has not run yet.
+        yield_now().await;
         self.wait_for_delivery().await;
         Err((self.wrap_error)(error))
     }
@@ -175,3 +178,6 @@ pub(super) async fn wait_stream_reset(recv: &mut RecvStream) -> StreamError {
     sleep(limits::RELAY_BROKEN_GRACE).await;
     error
 }
+
+#[cfg(test)]
+mod tests;
