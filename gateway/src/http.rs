@@ -22,7 +22,6 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use rialto_gateway_io::task_pool::TaskPool;
-use rialto_routing::failure::budget;
 use tokio::sync::Semaphore;
 
 use crate::shared::{DrainPhase, WorkerState};
@@ -84,7 +83,6 @@ pub(crate) struct HttpContext {
     pub(crate) shared: Rc<WorkerState>,
     upstreams: upstream::UpstreamPool,
     pub(crate) streams: stream_pool::StreamPools,
-    retry_budget: budget::DefaultRetryBudget,
     /// Each mirrored request in flight holds a clone.
     active_mirrors: Rc<()>,
     /// Limits the unread body bytes of queued inbound requests.
@@ -97,17 +95,12 @@ pub(crate) struct HttpContext {
 }
 
 impl HttpContext {
-    pub(crate) fn new(
-        shared: Rc<WorkerState>,
-        config: &config::HttpConfig,
-        workers: usize,
-    ) -> Self {
+    pub(crate) fn new(shared: Rc<WorkerState>, config: &config::HttpConfig) -> Self {
         let upstreams = upstream::UpstreamPool::new(config, shared.metrics.memory.clone());
         Self {
             shared,
             upstreams,
             streams: stream_pool::StreamPools::default(),
-            retry_budget: budget::DefaultRetryBudget::per_worker(workers),
             active_mirrors: Rc::default(),
             pending_bytes: Semaphore::new(limits::HTTP_PENDING_UNREAD_BYTES_MAX),
             limits: Cell::new(config.into()),

@@ -128,7 +128,7 @@ impl Worker {
             });
             let on_accept = Rc::new(callback(worker, Self::serve_client));
             let workers = group.others.len() + 1;
-            let http = Rc::new(HttpContext::new(Rc::clone(&shared), &options.http, workers));
+            let http = Rc::new(HttpContext::new(Rc::clone(&shared), &options.http));
             let spawn_udp = flows::udp_spawner(Rc::clone(&http), capture, frontend);
             let mut listeners = IngressListeners::new(capture, workers, on_accept, spawn_udp);
             listeners.mutual_tls = options.caller_tls.as_ref().map(|it| it.config.listen);

@@ -115,7 +115,7 @@ pub(crate) const SPILLOVER_ERROR_MAX: f64 = 1.6;
 pub(crate) const SPILLOVER_SHARE_MIN: f64 = 0.05;
 /// Endpoints of two workspaces that a finding names; they fit its text.
 pub(crate) const SHARED_ADDRESSES_SHOWN_MAX: usize = 5;
-/// Services whose spent retries a worker remembers, at 60 bytes each: more than a cluster has.
+/// Services whose spent retries a gateway remembers, at 60 bytes each: more than a cluster has.
 pub(crate) const RETRYING_SERVICES_MAX: usize = 16_384;
 /// Failing endpoints of one service that a gateway remembers; beyond that it ejects no new ones.
 pub(crate) const OUTLIERS_MAX: usize = 65_536;

@@ -7,14 +7,14 @@
 //! ```
 //!
 //! The gateway owns one [`Runtime`] and derives the next from it for each new snapshot, so that
-//! counters survive unrelated changes. The rules that use the counters are in other modules. Only
-//! one counter is elsewhere: each worker's default retry budget, in `budget`.
+//! counters survive unrelated changes. The rules that use the counters are in other modules.
 
 mod adaptive;
 mod concurrency;
 mod endpoints;
 mod failures;
 mod rate;
+mod retries;
 mod spent;
 
 use std::sync::Arc;
@@ -30,6 +30,7 @@ pub(crate) use concurrency::{ConcurrencyLimit, ConcurrencySlot, QueueTicket, Wai
 pub(crate) use endpoints::{CountedCall, EndpointLoad, EndpointStats, decay, endpoint_key};
 pub use failures::RecentFailures;
 pub(crate) use rate::{RateGate, RateLimiter, TokenBucket};
+pub(crate) use retries::DefaultBudgets;
 pub use spent::SpentTokens;
 
 /// The configuration and state on which a gateway bases its decisions about a call.
@@ -47,6 +48,7 @@ pub struct Runtime {
     policies: Map<ServiceName, TrafficEntry>,
     services: Map<ServiceName, ServiceState>,
     failures: Arc<RecentFailures>,
+    pub(crate) retry_budgets: Arc<DefaultBudgets>,
 }
 
 /// The counters of a service that has a TrafficPolicy.

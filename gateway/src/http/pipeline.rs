@@ -25,6 +25,7 @@ use rialto_gateway_io::prefetch::rarely;
 use rialto_gateway_stores::filters::FilterRef;
 use rialto_routing::admission::RateLimitCharge;
 use rialto_routing::choose::{self, HttpRequest, RouteFilters};
+use rialto_routing::failure::budget::Budget;
 use rialto_routing::failure::retry::{Retries, RetryKind};
 use rialto_types::resource::policy::JwtProvider;
 
@@ -369,8 +370,7 @@ impl<'a> Request<'a> {
         if self.side == Some(SidePurpose::Mirror) {
             return RetryKind::Mirror;
         }
-        let budget =
-            self.http.retry_budget.for_service(self.tables.view(), self.downstream.service);
+        let budget = Budget::for_service(self.tables.view(), self.downstream.service);
         budget.deposit();
         let route = self.retry.or_else(|| self.route?.retry());
         RetryKind::Request {

@@ -1,8 +1,10 @@
 //! Explains what happens when an attempt fails, by running the retry state machine.
 
+use std::sync::atomic::AtomicU32;
 use std::time::Instant;
 
 use rialto_types::api::ExplainStep;
+use rialto_types::resource::policy::RetryBudget;
 use rialto_types::resource::route::HttpRetry;
 use rialto_types::snapshot::TrafficEntry;
 
@@ -54,16 +56,14 @@ struct RetrySimulation<'a> {
 impl RetrySimulation<'_> {
     fn describe_retries(&self, failure: AttemptFailure) -> String {
         // Use a separate budget, so that explaining does not consume the real one.
-        let budget = if self.has_budget {
-            budget::DefaultRetryBudget::per_worker(1)
-        } else {
-            budget::DefaultRetryBudget::empty()
-        };
-        let service = "any/any".parse().expect("a valid name");
+        let (mut config, spent) = (RetryBudget::default(), AtomicU32::new(0));
+        if !self.has_budget {
+            config.burst = 0;
+        }
         let kind = self.http.map_or(RetryKind::Flow, |http| RetryKind::Request {
             is_idempotent: is_idempotent(http.method),
             route: self.route,
-            budget: budget.as_budget(&service),
+            budget: budget::Budget::new(config, &spent),
         });
         let mut retries = Retries::new(kind, 0);
         let peer = PeerId {

@@ -1,25 +1,14 @@
 //! Retry budgets: limit the retries of requests that may already have been delivered.
 
-use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 
 use rialto_types::id::ServiceName;
 use rialto_types::resource::policy::RetryBudget;
 
-use crate::limits;
-use crate::runtime::GatewayView;
+use crate::runtime::{DefaultBudgets, GatewayView};
 
 /// The cost of one retry; budgets count in hundredths.
 const RETRY_COST: u32 = 100;
-
-/// One worker's share of the budget of each service whose policy sets none.
-#[derive(Debug)]
-pub struct DefaultRetryBudget {
-    config: RetryBudget,
-    /// Has only the services that have not yet earned their retries back.
-    spent: RefCell<BTreeMap<ServiceName, u32>>,
-}
 
 /// A retry budget: requests deposit into it and retries withdraw from it.
 #[derive(Debug, Clone, Copy)]
@@ -31,64 +20,34 @@ pub struct Budget<'a> {
 /// In hundredths of a retry.
 #[derive(Debug, Clone, Copy)]
 enum SpentRetries<'a> {
-    OfGateway(&'a AtomicU32),
-    OfWorker(&'a RefCell<BTreeMap<ServiceName, u32>>, &'a ServiceName),
+    Own(&'a AtomicU32),
+    Default(&'a DefaultBudgets, &'a ServiceName),
 }
 
 impl SpentRetries<'_> {
     /// Returns whether `change` gave a new value.
     fn update(self, change: impl Fn(u32) -> Option<u32>) -> bool {
-        let (mut all, service) = match self {
-            Self::OfGateway(spent) => return spent.fetch_update(Relaxed, Relaxed, change).is_ok(),
-            Self::OfWorker(all, service) => (all.borrow_mut(), service),
-        };
-        let Some(spent) = change(all.get(service).copied().unwrap_or(0)) else { return false };
-        if all.len() >= limits::RETRYING_SERVICES_MAX {
-            // Most of these services no longer exist.
-            all.clear();
+        match self {
+            Self::Own(spent) => spent.fetch_update(Relaxed, Relaxed, change).is_ok(),
+            Self::Default(budgets, service) => budgets.update(service, change),
         }
-        if spent == 0 {
-            all.remove(service);
-        } else {
-            all.insert(service.clone(), spent);
-        }
-        true
     }
 }
 
-impl DefaultRetryBudget {
-    /// Creates the share of one of `workers` workers.
-    pub fn per_worker(workers: usize) -> Self {
-        let mut config = RetryBudget::default();
-        config.burst = config.burst.div_ceil(u32::try_from(workers.max(1)).unwrap_or(u32::MAX));
-        Self { config, spent: RefCell::default() }
+impl<'a> Budget<'a> {
+    pub(crate) fn new(config: RetryBudget, spent: &'a AtomicU32) -> Self {
+        Self { config, spent: SpentRetries::Own(spent) }
     }
 
-    /// A budget that allows no retries.
-    pub fn empty() -> Self {
-        let config = RetryBudget { burst: 0, ..RetryBudget::default() };
-        Self { config, spent: RefCell::default() }
-    }
-
-    pub fn as_budget<'a>(&'a self, service: &'a ServiceName) -> Budget<'a> {
-        Budget { config: self.config, spent: SpentRetries::OfWorker(&self.spent, service) }
-    }
-
-    /// The requested service's own budget, or else this default.
-    pub fn for_service<'a>(
-        &'a self,
-        view: GatewayView<'a>,
-        service: &'a ServiceName,
-    ) -> Budget<'a> {
+    /// The budget that the requested service's policy sets, or else the default.
+    pub fn for_service(view: GatewayView<'a>, service: &'a ServiceName) -> Self {
         let own = view.policy(service).and_then(|(entry, state)| {
-            let spent = SpentRetries::OfGateway(&state.retries_spent);
-            Some(Budget { config: entry.retry_budget.as_ref()?.value, spent })
+            Some(Self::new(entry.retry_budget.as_ref()?.value, &state.retries_spent))
         });
-        own.unwrap_or(self.as_budget(service))
+        let spent = SpentRetries::Default(&view.runtime.retry_budgets, service);
+        own.unwrap_or(Self { config: RetryBudget::default(), spent })
     }
-}
 
-impl Budget<'_> {
     /// Credits the budget for a new request.
     pub fn deposit(&self) {
         // `spent` can exceed the capacity if an earlier policy allowed more.

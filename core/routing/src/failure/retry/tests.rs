@@ -3,7 +3,6 @@ use std::fmt::Write as _;
 use rialto_types::duration;
 
 use super::*;
-use crate::failure::budget;
 use crate::testing::transcript;
 use crate::testing::world::{World, parse};
 
@@ -23,7 +22,6 @@ fn run(line: &str) -> String {
         r#"treat b/s {{"retryBudget":{{"policy":"p","says":{{"burst":{burst}}}}}}}"#
     ));
     let service = parse("b/s");
-    let common = budget::DefaultRetryBudget::per_worker(1);
     let route: Option<HttpRetry> =
         option("retry=").map(|json| serde_json::from_str(json).expect("a retry"));
     let kind = match words[0] {
@@ -33,7 +31,7 @@ fn run(line: &str) -> String {
         method => RetryKind::Request {
             is_idempotent: method == "GET",
             route: route.as_ref(),
-            budget: common.for_service(world.view(), &service),
+            budget: Budget::for_service(world.view(), &service),
         },
     };
     let mut retries = Retries::new(kind, 7);

@@ -13,12 +13,13 @@ use rialto_routing::authorize::{Call, CallerInfo, Operation};
 use rialto_routing::choose::{
     self, EndpointRequest, FlowKind, HttpRequest, RouteRequest, RouteTarget,
 };
-use rialto_routing::failure::budget::DefaultRetryBudget;
+use rialto_routing::failure::budget::Budget;
 use rialto_routing::failure::fallback;
 use rialto_routing::failure::retry::{
     AttemptFailure, FailedAttempt, Retries, RetryDecision, RetryKind, TriedTarget,
 };
 use rialto_routing::health::{HealthEvent, dead_ports};
+use rialto_routing::runtime::{GatewayView, Runtime};
 use rialto_routing::testing::world::{World, parse};
 use rialto_types::error::Code;
 use rialto_types::id::{ClusterName, ServiceName};
@@ -110,8 +111,9 @@ impl Gateways {
         draw: u64,
     ) -> Result<(ServiceName, ClusterName), Code> {
         let World { snapshot, table, health, .. } = &self.worlds[&caller.cluster];
-        let budget = DefaultRetryBudget::per_worker(1);
-        let budget = budget.as_budget(service);
+        // Each call has a full retry budget.
+        let runtime = &Runtime::default();
+        let budget = Budget::for_service(GatewayView { snapshot, local: table, runtime }, service);
         let mut retries =
             Retries::new(RetryKind::Request { is_idempotent: true, route: None, budget }, draw);
         let call = |backend| {
