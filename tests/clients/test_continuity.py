@@ -3,8 +3,10 @@
 import json
 import os
 import signal
+import socket
 import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from pathlib import Path
 
@@ -83,6 +85,25 @@ def has_exited(pid: int) -> bool:
 def test_outage(bed: RoughTestbed, open_calls: Calls, seconds: int, directions: str) -> None:
     with kept_open(open_calls), bed.federation.outage(*directions.split()):
         time.sleep(seconds)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("direction", ["to", "from"])
+def test_an_upload_resumes_although_replies_kept_arriving(
+    bed: RoughTestbed, direction: str
+) -> None:
+    paths = bed.echo("tcp", "tcp")
+    with connect(paths["quic"], "tick") as connection, ThreadPoolExecutor(1) as pool:
+        # A first outage leaves the congestion window smaller than the flow's credit.
+        with bed.federation.outage("to", "from"):
+            time.sleep(3)
+        time.sleep(3)
+        with bed.federation.outage(direction):
+            connection.sendall(bytes(50_000))
+            connection.shutdown(socket.SHUT_WR)
+            time.sleep(16)
+        # A retransmission timer that has doubled since then would expire only after 10 s more.
+        assert pool.submit(read_all, connection).result(4).lstrip(b".") == b"50000 bytes"
 
 
 @pytest.mark.parametrize(

@@ -38,6 +38,11 @@ async def serve_tcp(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) 
                     endings[name].put_nowait(b"%d bytes" % len(await reader.read()))
                 except ConnectionResetError:
                     endings[name].put_nowait(b"reset")
+            case ["tick"]:
+                reading = asyncio.create_task(reader.read())
+                while not (await asyncio.wait([reading], timeout=0.2))[0]:
+                    writer.write(b".")
+                writer.write(b"%d bytes" % len(reading.result()))
             case ["ending", name]:
                 writer.write(await endings[name].get())
             case ["reset", *reply]:

@@ -26,6 +26,8 @@ pub struct KeepAliveSample {
     pub received: u64,
     /// Counts only what shows that the peer receives, too.
     pub replies: u64,
+    /// Counts the replies that empty the congestion window.
+    pub acknowledgements: u64,
     /// Whether the kernel's retransmission timer has expired, and its data is unacknowledged.
     pub is_retransmitting: bool,
 }
@@ -37,6 +39,7 @@ pub struct KeepAlive {
     last_tick: Instant,
     since_received: Duration,
     since_reply: Duration,
+    since_acknowledgement: Duration,
     since_ping: Duration,
     /// The time since the path last came back.
     since_recovery: Duration,
@@ -51,6 +54,7 @@ impl KeepAlive {
             last_tick: now,
             since_received,
             since_reply,
+            since_acknowledgement: Duration::ZERO,
             since_ping,
             since_recovery,
         }
@@ -58,8 +62,13 @@ impl KeepAlive {
 
     /// How long either direction has delivered nothing.
     pub fn idle_time(&self) -> Duration {
+        self.since_received.max(self.overdue(self.since_reply))
+    }
+
+    /// The part of a wait for the peer that exceeds the time until a ping is answered.
+    fn overdue(&self, waited: Duration) -> Duration {
         let reply_due = limits::REPLY_INTERVAL + limits::TUNNEL_TICK + 2 * self.previous.round_trip;
-        self.since_received.max(self.since_reply.saturating_sub(reply_due))
+        waited.saturating_sub(reply_due)
     }
 
     pub fn handle_tick(&mut self, sample: KeepAliveSample, now: Instant) -> KeepAliveAction {
@@ -72,6 +81,8 @@ impl KeepAlive {
         };
         advance(&mut self.since_received, sample.received != previous.received);
         advance(&mut self.since_reply, sample.replies != previous.replies);
+        let is_acknowledged = sample.acknowledgements != previous.acknowledgements;
+        advance(&mut self.since_acknowledgement, is_acknowledged);
         advance(&mut self.since_recovery, previous.is_retransmitting && !sample.is_retransmitting);
         self.since_ping += elapsed;
 
@@ -80,7 +91,10 @@ impl KeepAlive {
         if idle_time.min(self.since_recovery).max(idle_time / 2) >= self.outage_max {
             return KeepAliveAction::Close;
         }
-        let (action, interval) = if idle_time >= limits::PEER_SILENCE_MIN {
+        // Flow data can keep arriving while all that is sent is lost. A full window then holds back
+        // the acknowledgements for the peer too, which would give up.
+        let unconfirmed = idle_time.max(self.overdue(self.since_acknowledgement));
+        let (action, interval) = if unconfirmed >= limits::PEER_SILENCE_MIN {
             (KeepAliveAction::Probe, limits::OUTAGE_PROBE_INTERVAL)
         } else if self.since_reply >= limits::REPLY_INTERVAL {
             (KeepAliveAction::Ping, limits::TUNNEL_KEEP_ALIVE)

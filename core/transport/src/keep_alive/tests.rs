@@ -37,6 +37,18 @@ fn a_peer_that_sends_but_does_not_reply_is_in_an_outage_too() {
 }
 
 #[test]
+fn a_connection_that_receives_flow_data_is_probed_only_without_acknowledgements() {
+    let receive =
+        |it: &mut KeepAliveSample| (it.received, it.replies) = (it.replies + 1, it.replies + 1);
+    assert_eq!(times_of(Probe, |_, it| receive(it)), Vec::from_iter((16..900).step_by(10)));
+    let acknowledged = |tick: u32, it: &mut KeepAliveSample| {
+        receive(it);
+        it.acknowledgements = (tick / 10).into();
+    };
+    assert!(times_of(Probe, acknowledged).is_empty());
+}
+
+#[test]
 fn the_peer_gets_time_to_retransmit_after_the_path_is_back_but_not_forever() {
     assert_eq!(times_of(Close, |tick, it| it.is_retransmitting = tick < 260)[0], 560);
     assert_eq!(times_of(Close, |tick, it| it.is_retransmitting = tick % 50 < 9)[0], 600);

@@ -25,7 +25,7 @@ use rialto_gateway_io::waker::WakerSet;
 use rialto_transport::keep_alive::{KeepAlive, KeepAliveAction, KeepAliveSample};
 
 use super::batching::ReceiveBatching;
-use super::congestion::allow_probe;
+use super::congestion::{acked_packets, allow_probe};
 use super::deadlines::DeadlineQueue;
 use super::duplicate::{DuplicateQueue, TransmitSize};
 use super::readiness::{SocketEvents, SocketReadiness};
@@ -478,6 +478,7 @@ fn tick_connection(entry: &SharedConnection, now: Instant) {
         round_trip: stats.path.rtt,
         received: stats.udp_rx.bytes,
         replies: state.replies(),
+        acknowledgements: acked_packets(&state.connection),
         is_retransmitting: false,
     };
     let action = state.keep_alive.handle_tick(sample, now);

@@ -205,10 +205,13 @@ impl TlsDriver {
             self.adjust_send_limit(&stats);
             self.adjust_backoff(stats.round_trip);
             // A pong may wait behind data, so the acknowledgements of the kernel count too.
+            let replies = self.shared.mux().replies() + stats.bytes_acked;
             let sample = KeepAliveSample {
                 round_trip: stats.round_trip,
                 received: self.reads,
-                replies: self.shared.mux().replies() + stats.bytes_acked,
+                replies,
+                // The kernel acknowledges also while its window is full.
+                acknowledgements: replies,
                 is_retransmitting: stats.timeouts > 0,
             };
             let action = self.keep_alive.handle_tick(sample, now.into_std());
