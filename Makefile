@@ -31,6 +31,8 @@ DURATION ?= 1h
 RUN_SUITE := PATH="$(VENV)/bin:$$PATH" tests/run.sh
 # Skip the build if RIALTO is set on the command line.
 BUILD_UNLESS_GIVEN := $(if $(findstring command,$(origin RIALTO)),,build)
+# The Rust tests run a given binary, and otherwise the debug build.
+UNDER_TEST := $(if $(BUILD_UNLESS_GIVEN),,RIALTO_UNDER_TEST=$(abspath $(RIALTO)))
 
 # Debian packages for the commands that the demo prints, and for the programs that the tests start.
 DEMO_PACKAGES := curl bind9-dnsutils iproute2
@@ -93,7 +95,7 @@ test-all: $(BUILD_UNLESS_GIVEN) ## run every suite outside the gate, or resume; 
 	@PYTHONPATH=tests python3 -B -m runner --binary $(RIALTO) --results $(TARGET)/tests/results $(ARGS)
 
 test-throughput: setup-test ## test large downloads, a lossy link and UDP at 20 Mbit/s; needs idle cores
-	$(CARGO) test $(WORKSPACE) --test it -- --ignored ::throughput_
+	$(UNDER_TEST) $(CARGO) test $(WORKSPACE) --test it -- --ignored ::throughput_
 
 # EAST and WEST are kubeconfigs, BRIDGE is HOST:PORT; without them, tests/kubebox makes the clusters.
 test-kubernetes: $(BUILD_UNLESS_GIVEN) ## test on real clusters that kubebox makes, or on EAST=, WEST= and BRIDGE=
@@ -157,8 +159,8 @@ test-sso-debug: $(SSO_MODULES)
 $(SSO_MODULES): tests/sso/package.json tests/sso/package-lock.json
 	npm --prefix tests/sso ci
 
-test-upgrade: setup-test ## test upgrade and downgrade under load, from an earlier release: FROM=COMMIT
-	tests/upgrade.sh
+test-upgrade: setup-test ## test upgrade and downgrade under load, from each release, or FROM=COMMIT
+	$(UNDER_TEST) tests/upgrade.sh
 
 test-programs: setup-test $(BUILD_UNLESS_GIVEN) ## run grpc-go, WebSockets and h2load across clusters; needs Go
 	@$(call install,nghttp2-client python3-venv)

@@ -10,7 +10,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::{Value, json};
 
-const PROGRAM: &str = env!("CARGO_BIN_EXE_rialto");
+use crate::federation::demo::PROGRAM;
 
 /// One control plane node with an empty state, killed when dropped.
 pub(crate) struct Bridge {

@@ -12,7 +12,11 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
 
-pub(crate) const PROGRAM: &str = env!("CARGO_BIN_EXE_rialto");
+/// The binary under test. `make` names another than Cargo's if it is given `RIALTO=PATH`.
+pub(crate) const PROGRAM: &str = match option_env!("RIALTO_UNDER_TEST") {
+    Some(given) => given,
+    None => env!("CARGO_BIN_EXE_rialto"),
+};
 const SERVER: &str = "10.88.2.11:9081";
 
 /// The poll interval of `wait_until`, long enough to leave the CPU to the processes under test.
