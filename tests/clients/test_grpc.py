@@ -27,7 +27,10 @@ DEADLINE_EXCEEDED = 4
 
 @dataclass
 class Plan:
-    """Open `calls`, send a message on each, pause, read from each, then half-close or cancel."""
+    """Open `calls`, send a message on each, pause, read from each, then half-close or cancel.
+
+    Each step is done for all calls before the next, so they do not cost a round trip each.
+    """
 
     calls: int = 1
     size: int = 100
@@ -73,9 +76,13 @@ PLANS = {
 SLOW = list(PLANS)[list(PLANS).index("hundreds-of-streams") :]
 # Each library is the client once and the server once; the first pair runs in the gate.
 PAIRS = [("grpc-go", "grpcio"), ("grpcio", "grpc-java"), ("grpc-java", "grpc-go")]
+# Five clients with 2,000 streams each run at once, which can take a minute on two busy cores.
+TIMEOUT = 180
 
 
-def scenario(testbed: Testbed, plan: Plan, client: str, server: str, timeout: int = 45) -> Scenario:
+def scenario(
+    testbed: Testbed, plan: Plan, client: str, server: str, timeout: int = TIMEOUT
+) -> Scenario:
     client_command = programs.grpc(client)
     server_command = programs.grpc(server)
 

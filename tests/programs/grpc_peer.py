@@ -15,10 +15,11 @@ from typing import Any
 import grpc
 
 OPTIONS = [("grpc.max_metadata_size", 65536), ("grpc.enable_http_proxy", 0)]
-# The server's defaults refuse new calls while more than a thousand wait for Python.
+# The server's defaults cancel calls that wait for Python: those past a thousand, and after 30 s.
 SERVER_OPTIONS = [
     ("grpc.server.max_pending_requests", 10000),
     ("grpc.server.max_pending_requests_hard_limit", 10000),
+    ("grpc.server_max_unrequested_time_in_server", 600),
 ]
 CODES = {code.value[0]: code for code in grpc.StatusCode}
 
@@ -116,12 +117,12 @@ async def run_plan(address: str, plan: dict[str, Any]) -> None:
         await asyncio.sleep(plan["pauseMs"] / 1000)
         for call in calls:
             await call.read(plan["read"], plan["readDelayMs"])
-        outcomes = []
         for call in calls:
             if plan["cancel"]:
                 call.stream.cancel()
             else:
-                outcomes.append(await call.finish())
+                await call.stream.done_writing()
+        outcomes = [await call.finish() for call in calls if not plan["cancel"]]
         later = await (await Call(channel, {"size": 1}).send()).finish()
         print(json.dumps({"calls": outcomes, "others": [await bystander.finish(), later]}))
 

@@ -182,11 +182,16 @@ func runPlan(address, text string) error {
 	for _, c := range calls {
 		c.read(p.Read, p.ReadDelayMs)
 	}
-	outcomes := []outcome{}
 	for _, c := range calls {
 		if p.Cancel {
 			c.cancel()
-		} else {
+		} else if c.stream != nil {
+			_ = c.stream.CloseSend()
+		}
+	}
+	outcomes := []outcome{}
+	if !p.Cancel {
+		for _, c := range calls {
 			outcomes = append(outcomes, c.finish())
 		}
 	}

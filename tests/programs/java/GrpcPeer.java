@@ -97,11 +97,16 @@ public final class GrpcPeer {
     for (var call : calls) {
       call.read(plan.read, plan.readDelayMs);
     }
-    var outcomes = new ArrayList<Map<String, Object>>();
     for (var call : calls) {
       if (plan.cancel) {
         call.stream.cancel("cancelled by the test", null);
       } else {
+        call.halfClose();
+      }
+    }
+    var outcomes = new ArrayList<Map<String, Object>>();
+    if (!plan.cancel) {
+      for (var call : calls) {
         outcomes.add(call.finish());
       }
     }
@@ -126,6 +131,7 @@ public final class GrpcPeer {
     private final Map<String, Object> outcome = new TreeMap<>();
     private final CRC32 checksum = new CRC32();
     private int messages;
+    private boolean halfClosed;
     private boolean ended;
 
     Call(ManagedChannel channel, Plan plan) {
@@ -177,8 +183,15 @@ public final class GrpcPeer {
       }
     }
 
+    void halfClose() {
+      if (!halfClosed) {
+        stream.halfClose();
+      }
+      halfClosed = true;
+    }
+
     Map<String, Object> finish() throws InterruptedException {
-      stream.halfClose();
+      halfClose();
       read(Integer.MAX_VALUE, 0);
       outcome.put("messages", messages);
       outcome.put("checksum", checksum.getValue());
