@@ -112,6 +112,11 @@ remove_node() {
     node_ctr "$node" tasks delete --force "$task" >/dev/null 2>&1 || true
   done
   kill_in_node "$node"
+  # Pods outlive a runtime that was already stopped, as by an interrupted run.
+  for cgroup in $(cgroups_of "$node"); do
+    find "$cgroup" -name cgroup.procs -exec xargs --no-run-if-empty --arg-file {} kill -KILL \; \
+      2>/dev/null || true
+  done
   awk -v home="$state/node-$node/" -v runtime="$runtime/" \
     'index($2, home) == 1 || index($2, runtime) == 1 { print $2 }' /proc/mounts |
     tac | xargs --no-run-if-empty umount --lazy

@@ -28,7 +28,13 @@ X
 is_running() { k "$EAST" --namespace shop wait --for condition=Ready "pod/$1" --timeout 60s >/dev/null; }
 from() { call "$EAST" "$1" hello.shop.svc.clusterset.local 2>&1 || true; }
 refused() { grep -q "hello from west" <<<"$(from "$1")" || echo "refused"; }
-milliseconds() { local since=$EPOCHREALTIME; "$@" >/dev/null; echo $(((${EPOCHREALTIME/./} - ${since/./}) / 1000)); }
+# Measured in the pod, because `kubectl exec` alone can take a second on a busy machine.
+milliseconds_from() {
+  in_pod "$EAST" "$1" 'now() { read -r up _ </proc/uptime; echo "${up%.*}${up#*.}0"; }
+    since=$(now)
+    printf "GET / HTTP/1.0\r\n\r\n" | nc -w 5 hello.shop.svc.clusterset.local 80 >/dev/null
+    echo $(($(now) - since))'
+}
 
 { caller buyer; caller thief; caller node true; } | k "$EAST" apply -f - >/dev/null
 for pod in buyer thief node; do is_running "$pod"; done
@@ -36,7 +42,7 @@ until_has "hello from west" from buyer
 until_has "hello from west" from thief
 # A call may take long on a busy machine without a wait, but each gateway would wait once.
 slow=0
-for _ in $(seq 10); do [ "$(milliseconds from node)" -lt 1000 ] || slow=$((slow + 1)); done
+for _ in $(seq 10); do [ "$(milliseconds_from node)" -lt 1000 ] || slow=$((slow + 1)); done
 [ "$slow" -le 1 ] || { echo "a pod on the host network waited $slow times" >&2; false; }
 expect "hello from west" from node
 step "without a policy everybody passes, and a pod on the host network does not wait"

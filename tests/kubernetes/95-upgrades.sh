@@ -97,4 +97,5 @@ else
   end_load
   [ "$lost" = 0 ]
   render_west --no-hooks | k "$WEST" delete -f - --selector app.kubernetes.io/name=rialto >/dev/null
+  k "$WEST" --namespace rialto delete secret rialto-join >/dev/null
 fi

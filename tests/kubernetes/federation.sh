@@ -30,6 +30,8 @@ report() {
     k "$cluster" get pods,services --all-namespaces -o wide
     k "$cluster" --namespace rialto logs --selector app.kubernetes.io/component=agent --tail 20
     k "$cluster" --namespace rialto logs statefulset/rialto-gateway --tail 20
+    k "$cluster" --namespace rialto logs --selector app.kubernetes.io/component=dns --tail 20
+    k "$cluster" --namespace kube-system logs --selector k8s-app=kube-dns --tail 20 --timestamps
   done
   tail -20 "$work/bridge.log"
 }
