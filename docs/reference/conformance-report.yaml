@@ -1,5 +1,5 @@
 apiVersion: gateway.networking.k8s.io/v1
-date: "2027-01-04T22:16:34Z"
+date: "2027-01-05T08:44:41Z"
 gatewayAPIChannel: experimental
 gatewayAPIVersion: v1.6.3
 implementation:
@@ -8,7 +8,7 @@ implementation:
   organization: rialto
   project: rialto
   url: none
-  version: c3171889
+  version: e82302a1
 kind: ConformanceReport
 mode: default
 profiles:
