@@ -265,7 +265,7 @@ test-release: setup-dist setup-python
 	@$(call install,skopeo)
 	cd tests && $(VENV)/bin/python -B -m pytest release $(ARGS)
 
-test-deb: setup-dist $(BUILD_UNLESS_GIVEN) ## test the Debian package in a minimal container; needs root
+test-deb: setup-dist page $(BUILD_UNLESS_GIVEN) ## test the Debian package in a minimal container; needs root
 	@$(call install,debootstrap systemd-container)
 	deploy/release/dist.sh $(RIALTO) $(TARGET)/test-deb/dist
 	tests/deb.sh $(TARGET)/test-deb/dist/*.deb $(TARGET)/test-deb
