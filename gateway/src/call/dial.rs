@@ -61,9 +61,12 @@ impl TlsDialer {
         let policy = local.tls.find(backend, attempt.port, is_http);
         let proxy = local.fleet.proxy_of(backend, attempt.address);
         (policy.is_some() || proxy.is_some()).then(|| {
+            // A machine's proxy knows its services, but not their subsets.
+            let subset = attempt.tables.snapshot.subsets.get(backend);
+            let service = subset.map_or(backend, |it| &it.service);
             Box::new(Self {
                 policy: policy.cloned(),
-                proxy: proxy.map(|it| (backend.clone(), it.clone())),
+                proxy: proxy.map(|it| (service.clone(), it.clone())),
                 table: local.tls.clone(),
                 machines: shared.machines.clone(),
             })
