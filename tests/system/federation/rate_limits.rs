@@ -14,26 +14,25 @@ use crate::support::running_demo::RunningDemo;
 /// Requests per second, across the federation.
 const LIMIT: u32 = 100;
 const BURST: u32 = 20;
-/// A replacement for `ratings` that serves four requests at a time, each in 40 ms. It reports its
-/// utilization to health checks.
+/// A replacement for `ratings` that serves four requests at a time, each in 40 ms. It reports the
+/// last second's utilization to health checks, of which several can arrive within milliseconds.
 const BUSY: &str = r#"
 import http.server, threading, time
 class Busy(http.server.BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
-    room, lock, worked, since = threading.Semaphore(4), threading.Lock(), 0, time.monotonic()
+    room, worked = threading.Semaphore(4), []
     def do_GET(self):
         self.send_response(200)
         if self.path == "/health":
-            with Busy.lock:
-                now = time.monotonic()
-                load = Busy.worked / (now - Busy.since) / 4
-                Busy.worked, Busy.since = 0, now
+            since = time.monotonic() - 1
+            load = sum(took for ended, took in self.worked[-200:] if ended > since) / 4
             self.send_header("endpoint-load-metrics", f"TEXT cpu_utilization={load:.2f}")
         else:
             with self.room:
                 began = time.monotonic()
                 time.sleep(0.04)
-                with Busy.lock: Busy.worked += time.monotonic() - began
+                ended = time.monotonic()
+                self.worked.append((ended, ended - began))
         self.send_header("content-length", "2")
         self.end_headers()
         self.wfile.write(b"{}")
