@@ -17,6 +17,9 @@ use super::World;
 const ADDRESS_HELD: u64 = 60;
 /// Seconds for which a call may fail before `check` must report something.
 const UNNOTICED: u64 = 15;
+/// `check` is asked in each of the last seconds of that time. One look is not enough: if a fault
+/// begins just as another ends, the silent component counts as connected for another six seconds.
+const ASKED: u64 = 7;
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum Violation {
@@ -93,11 +96,13 @@ impl World {
                 (Some(_), Err(_)) | (None, Ok(())) => {}
                 (None, Err(reason)) => {
                     let mut since = before.get(&service).copied().unwrap_or(now);
-                    if now - since >= UNNOTICED {
-                        if self.control_plane.check(self.time).problems().next().is_none() {
-                            return Err(Violation::CheckIsSilent(format!("{service}: {reason}")));
-                        }
+                    if now - since >= UNNOTICED - ASKED
+                        && self.control_plane.check(self.time).problems().next().is_some()
+                    {
                         since = now;
+                    }
+                    if now - since >= UNNOTICED {
+                        return Err(Violation::CheckIsSilent(format!("{service}: {reason}")));
                     }
                     self.observer.failing_since.insert(service, since);
                 }
