@@ -94,7 +94,9 @@ def explain(
 
 def conditions(world: World, probe: Probe, verdict: Verdict) -> Iterator[str]:
     """What the task pages say that `explain` adds."""
-    if verdict is Verdict.NO_CERTIFICATE:
+    # A certificate changes nothing if the service behind a route denies the call anyway.
+    with_certificate = judge.verdict(world, replace(probe, has_certificate=True))
+    if verdict is Verdict.NO_CERTIFICATE and not with_certificate.is_denial:
         yield "certificate"
     if verdict in (Verdict.SERVED, Verdict.UNAPPROVED) and judge.authorizers(world, probe):
         yield "depends on the authorizer"

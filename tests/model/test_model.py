@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from model import judge
+from model import judge, reports
 from model.coverage import SECURITY, Coverage
 from model.features import PROTOCOLS, Probe, Way, name_of
 from model.generate import generate
@@ -120,6 +120,21 @@ def test_paths_fail_closed_only_beside_a_dubbo_port(
     spec = {"targetRefs": [name_of(probe.target)], "action": action, "rules": rules}
     world = World(World().objects | {f"AccessPolicy/{probe.target}": spec})
     assert (judge.verdict(world, probe) is judge.Verdict.SERVED) == is_served
+
+
+@pytest.mark.parametrize(("action", "is_mentioned"), [("ALLOW", True), ("DENY", False)])
+def test_explain_must_mention_a_certificate_only_if_one_helps(
+    action: str, is_mentioned: bool
+) -> None:
+    demanding = {"targetRefs": ["route-to-web"], "action": "ALLOW", "requireCertificate": True}
+    policies = {
+        "AccessPolicy/shop/dialled": demanding | {"rules": [{}]},
+        "AccessPolicy/shop/behind": {"targetRefs": ["web"], "action": action, "rules": [{}]},
+    }
+    world, probe = World(World().objects | policies), Probe.parse("shop/web route tcp cart@home /")
+    verdict = judge.verdict(world, probe)
+    assert verdict is judge.Verdict.NO_CERTIFICATE
+    assert ("certificate" in reports.conditions(world, probe, verdict)) == is_mentioned
 
 
 def test_shrinking_keeps_only_what_a_failure_needs() -> None:
