@@ -10,7 +10,7 @@ from model.coverage import SECURITY, Coverage
 from model.features import PROTOCOLS, Probe, Way, name_of
 from model.generate import generate
 from model.transcript import Transcript, gate_walk, shrink
-from model.world import World
+from model.world import Objects, World
 
 # What no walk writes to the control plane. A new kind that leads to a service or restricts calls
 # needs a `Way` or a step instead.
@@ -127,7 +127,7 @@ def test_explain_must_mention_a_certificate_only_if_one_helps(
     action: str, is_mentioned: bool
 ) -> None:
     demanding = {"targetRefs": ["route-to-web"], "action": "ALLOW", "requireCertificate": True}
-    policies = {
+    policies: Objects = {
         "AccessPolicy/shop/dialled": demanding | {"rules": [{}]},
         "AccessPolicy/shop/behind": {"targetRefs": ["web"], "action": action, "rules": [{}]},
     }
