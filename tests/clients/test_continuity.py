@@ -8,6 +8,7 @@ import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -70,10 +71,21 @@ def new_calls(bed: RoughTestbed) -> Calls:
     }
 
 
+@pytest.fixture
+def recovery(bed: RoughTestbed) -> Iterator[None]:
+    """Ends a test once new calls pass: open flows resume before their gateway counts as up."""
+    paths = bed.web("1", "http")
+    yield
+    curl = ["curl", "--silent", "--fail", "--noproxy", "*", "--data", "order"]
+    for path, address in paths.items():
+        wait_for(f"a new call over {path}", partial(output_of, [*curl, f"{address}/duplex"]))
+
+
 def has_exited(pid: int) -> bool:
     return not Path(f"/proc/{pid}/exe").exists()
 
 
+@pytest.mark.usefixtures("recovery")
 @pytest.mark.parametrize(
     ("seconds", "directions"),
     [
@@ -88,6 +100,7 @@ def test_outage(bed: RoughTestbed, open_calls: Calls, seconds: int, directions: 
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("recovery")
 @pytest.mark.parametrize("direction", ["to", "from"])
 def test_an_upload_resumes_although_replies_kept_arriving(
     bed: RoughTestbed, direction: str
