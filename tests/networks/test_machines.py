@@ -123,6 +123,11 @@ class Fleet:
     def wait_for_finding(self, text):
         wait_for(text, lambda: text in self.rialto("get", "cluster", "west", "-o", "json"))
 
+    def is_whole(self):
+        """Calls pass earlier than this, through another machine that a test may cut off next."""
+        cluster = self.rialto("get", "cluster", "west", "-o", "json")
+        return not any(it in cluster for it in ("unreachable", "to another", "cannot be reached"))
+
     def remove(self, machine):
         machine.power_off()
         self.rialto("delete", "host", self.name_of(machine))
@@ -149,6 +154,7 @@ def fleet(started):
             caller.wait_until_served(server.name, 8080, server)
         for server in (started.east, started.first, started.second):
             caller.wait_until_served(server.name, 80, server)
+    wait_for("every machine to reach the others", started.is_whole)
     return started
 
 
@@ -312,11 +318,16 @@ def test_other_clusters_avoid_a_gateway_that_is_cut_off_from_its_fleet(fleet, vi
     machine = fleet.active_and_standby()[victim == "standby"]
     outside = f"{{ {SUBNET}.1, {fleet.east.address} }}"
     rule = f"type filter hook input priority 0; iif eth0 ip saddr != {outside} drop;"
+
+    def calls_without_a_retry(count):
+        return {fleet.east.get(f"{host_of('db')}:8080", seconds=1) for _ in range(count)}
+
     machine.shell("nft -f -", f"table ip cut {{\nchain input {{ {rule} }}\n}}\n")
     try:
         with no_call_fails((fleet.east, f"{host_of('echo')}:8080")):
             fleet.wait_for_finding("its agent is unreachable")
-        assert {fleet.east.get(f"{host_of('db')}:8080", seconds=1) for _ in range(200)} == {"db"}
+            wait_for("east to learn of it", lambda: calls_without_a_retry(20))
+        assert calls_without_a_retry(200) == {"db"}
     finally:
         machine.shell("nft delete table ip cut")
 
