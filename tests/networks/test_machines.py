@@ -124,7 +124,7 @@ class Fleet:
         wait_for(text, lambda: text in self.rialto("get", "cluster", "west", "-o", "json"))
 
     def is_whole(self):
-        """Calls pass earlier than this, through another machine that a test may cut off next."""
+        """Whether no finding reports a lost connection. Calls can succeed before that."""
         cluster = self.rialto("get", "cluster", "west", "-o", "json")
         return not any(it in cluster for it in ("unreachable", "to another", "cannot be reached"))
 
