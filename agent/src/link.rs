@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 use rialto_control::join::STANDBY;
 pub use rialto_discovery::link::LinkStatus;
-use rialto_types::error::Problem;
+use rialto_types::error::{Chain, Problem};
 use rialto_types::finding::{DiagnosticsReport, Finding, FindingLevel};
 use rialto_types::format::Format;
 use rialto_types::local_rules::LocalRules;
@@ -33,7 +33,7 @@ use rialto_wire::grpc::agent_reply::Message as FromBridge;
 use rialto_wire::grpc::control_client::ControlClient;
 use rialto_wire::grpc::{AgentHello, AgentMessage, Heartbeat, status_to_problem};
 use rialto_wire::heartbeat::{HeartbeatTick, HeartbeatTimer};
-use rialto_wire::identity::{self, Identity};
+use rialto_wire::identity::{self, Identity, file};
 use rialto_wire::subscribe::Backoff;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
@@ -193,13 +193,15 @@ enum SessionEnd {
     StatementsTimedOut,
     #[error("{0}")]
     StaleEpoch(String),
+    #[error("{}", Chain(.0))]
+    Identity(file::Error),
 }
 
 impl Link {
     async fn run_session(&mut self, sources: &mut LinkInputs) -> Result<Infallible, SessionEnd> {
         let failed = |status| SessionEnd::Status(Box::new(status));
         let (sender, outgoing) = mpsc::channel(limits::SUBSCRIBER_QUEUE);
-        send(&sender, ToBridge::Hello(hello(sources, self.uplink.epoch()))).await?;
+        send(&sender, ToBridge::Hello(hello(sources, self.uplink.epoch())?)).await?;
         let mut client = ControlClient::new(self.bridges.channel())
             .max_decoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX)
             .max_encoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
@@ -389,17 +391,17 @@ impl Link {
     }
 }
 
-fn hello(sources: &LinkInputs, epoch: u64) -> AgentHello {
+fn hello(sources: &LinkInputs, epoch: u64) -> Result<AgentHello, SessionEnd> {
     let revision = sources.report.borrow().as_ref().map_or(0, |report| report.revision);
     let id = sources.identity.id().as_component();
-    AgentHello {
+    Ok(AgentHello {
         epoch,
         revision,
         id: id.map(|(_, id)| id.to_string()).unwrap_or_default(),
         version: env!("CARGO_PKG_VERSION").into(),
         format: Format::CURRENT.into(),
-        joined_by: sources.dir.join_token_name(),
-    }
+        joined_by: sources.dir.join_token_name().map_err(SessionEnd::Identity)?,
+    })
 }
 
 fn heartbeat(identity: &Identity) -> ToBridge {

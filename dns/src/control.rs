@@ -166,7 +166,10 @@ pub(crate) fn upstreams(
     let is_other = |upstream: &&Upstream| !resolvers::is_own(upstream.address, own);
     match configured {
         Some(upstreams) => upstreams.iter().filter(is_other).cloned().collect(),
-        None => discovery.discover_and_persist().into_iter().map(Upstream::from).collect(),
+        // After an error, the host monitor tries again.
+        None => {
+            discovery.discover_and_persist().into_iter().flatten().map(Upstream::from).collect()
+        }
     }
 }
 

@@ -52,7 +52,7 @@ pub(crate) struct HostMonitor {
 /// The result of one poll.
 #[derive(Debug)]
 struct HostStatus {
-    /// `None` if they are configured explicitly.
+    /// `None` if they are configured explicitly, or cannot be read now.
     resolvers: Option<Vec<SocketAddr>>,
     /// Whether the host's resolver configuration should name this proxy, and does not.
     is_bypassed: bool,
@@ -90,7 +90,7 @@ impl HostMonitor {
             let routes_file = Path::new(IPV6_ROUTES_FILE);
             let poll = move || HostStatus {
                 is_bypassed: is_local_only && discovery.as_ref().is_some_and(|it| it.is_bypassed()),
-                resolvers: discovery.map(|discovery| discovery.discover_and_persist()),
+                resolvers: discovery.and_then(|discovery| discovery.discover_and_persist().ok()),
                 unrouted_v6: snapshot.as_ref().and_then(|it| unrouted_v6(it, routes_file)),
                 unrouted_v4: snapshot.filter(|_| is_colocated).and_then(|it| unrouted_v4(&it)),
                 unreachable,

@@ -4,8 +4,11 @@
 //! the files in which the platform stores the network's resolvers, and then the resolvers that were
 //! last discovered.
 
+use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV6, UdpSocket};
 use std::path::{Path, PathBuf};
+
+use rialto_wire::text_file;
 
 use crate::limits;
 
@@ -40,15 +43,19 @@ impl ResolverDiscovery {
 
     /// The resolvers in the first file that lists one other than this proxy. They are persisted for
     /// a later start at which no file does.
-    pub(crate) fn discover_and_persist(&self) -> Vec<SocketAddr> {
-        let read =
-            |path: &PathBuf| parse_resolv_conf(&std::fs::read_to_string(path).unwrap_or_default());
-        let others = |path: &PathBuf| without_self(read(path), &self.own);
-        let cached = others(&self.cache_file);
-        let Some(found) = self.files.iter().map(others).find(|found| !found.is_empty()) else {
+    pub(crate) fn discover_and_persist(&self) -> io::Result<Vec<SocketAddr>> {
+        let others = |path: &PathBuf| {
+            let bytes = text_file::empty_if_absent(std::fs::read(path))?;
+            let listed = parse_resolv_conf(&String::from_utf8_lossy(&bytes));
+            io::Result::Ok(without_self(listed, &self.own))
+        };
+        let cached = others(&self.cache_file)?;
+        let mut listings = self.files.iter().map(others);
+        let Some(found) = listings.find(|it| !it.as_ref().is_ok_and(Vec::is_empty)).transpose()?
+        else {
             // Like the C library, fall back to localhost.
             let local = SocketAddr::from((Ipv4Addr::LOCALHOST, PORT));
-            return if cached.is_empty() { self::without_self([local], &self.own) } else { cached };
+            return Ok(if cached.is_empty() { without_self([local], &self.own) } else { cached });
         };
         if found != cached
             && let Err(error) = std::fs::write(&self.cache_file, format_resolv_conf(&found))
@@ -56,7 +63,7 @@ impl ResolverDiscovery {
             let path = self.cache_file.display();
             tracing::debug!(%path, %error, "the machine's resolvers could not be saved");
         }
-        found
+        Ok(found)
     }
 
     /// Whether the machine's programs ask other machines first, although they could ask this proxy.

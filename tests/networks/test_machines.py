@@ -366,6 +366,28 @@ def test_a_host_avoids_a_gateway_that_has_lost_its_tunnels(fleet):
 
 
 @pytest.mark.slow
+def test_a_gateway_machine_without_file_descriptors_keeps_its_hosts(fleet):
+    active, _ = fleet.active_and_standby()
+    log, limit = active.home / "node.log", ["prlimit", "--pid", str(active.process.pid)]
+    soft = output_of([*limit, "--nofile", "--noheadings", "--output", "SOFT"]).strip()
+    listened = log.read_text().count("listening for the fleet")
+    with connection(fleet.east, "echo", 8080) as send:
+        assert send("before|") == "before"
+        output_of([*limit, "--nofile=1:"])
+        try:
+            fleet.wait_for_finding("no file descriptor is free")
+            # The agent polls the control plane several times meanwhile.
+            for _ in range(30):
+                assert fleet.east.get(host_of("east")) == "east"
+                assert send("during|") == "during"
+        finally:
+            output_of([*limit, f"--nofile={soft}:"])
+        wait_for("the recovery", lambda: "in order" in fleet.rialto("check"))
+        assert send("after|") == "after"
+    assert log.read_text().count("listening for the fleet") == listened
+
+
+@pytest.mark.slow
 def test_the_standby_keeps_a_self_registration(fleet):
     active, standby = fleet.active_and_standby()
     fleet.db.serve(8081, fleet.db.address)

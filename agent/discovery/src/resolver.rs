@@ -5,7 +5,7 @@
 //! There is no cache here: callers keep the result until its TTL ends.
 
 use std::net::{IpAddr, SocketAddr};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use hickory_resolver::TokioResolver;
@@ -15,6 +15,7 @@ use hickory_resolver::net::{DnsError, NetError};
 use hickory_resolver::proto::rr::{Name, RData, Record, RecordType};
 use resolv_conf::ScopedIp;
 use rialto_types::snapshot::Snapshot;
+use rialto_wire::text_file;
 
 use crate::limits;
 use crate::provider::address::is_in_default_virtual_range;
@@ -57,6 +58,8 @@ pub enum ResolveError {
     NotFound,
     #[error("/etc/resolv.conf has no name server")]
     NoServer,
+    #[error("`{0}` cannot be read: {1}")]
+    Unreadable(PathBuf, String),
     #[error("name server {0} returned {code}", code = code_name(*.1))]
     Code(SocketAddr, u8),
     #[error("name server {0} only referred to other servers; use a recursive one")]
@@ -131,7 +134,7 @@ impl Resolver {
             let literal = Resolved::new(vec![address.to_canonical()], limits::RESOLVE_TTL_MAX);
             return Ok((literal, name.into()));
         }
-        let hosts = tokio::fs::read(&self.hosts_file).await.unwrap_or_default();
+        let hosts = read_system_file(&self.hosts_file).await?;
         let listed = find_in_hosts(&String::from_utf8_lossy(&hosts), name);
         if !listed.is_empty() {
             return Ok((Resolved::new(listed, limits::RESOLVE_RETRY), name.into()));
@@ -161,7 +164,7 @@ impl Resolver {
     /// The records of the first name in the search list that has any. Only the first kind must not
     /// fail, because some servers fail every AAAA query.
     async fn search(&self, name: &str, kinds: &[RecordType]) -> Result<Vec<Record>, ResolveError> {
-        let text = tokio::fs::read(&self.resolv_conf).await.unwrap_or_default();
+        let text = read_system_file(&self.resolv_conf).await?;
         let (servers, config) = parse_resolv_conf(&text);
         let servers = if self.name_servers.is_empty() { &servers } else { &self.name_servers };
         // Configured servers, such as Consul's, may not serve the search domains. A name without a
@@ -187,6 +190,11 @@ impl Resolver {
         }
         Err(ResolveError::NotFound)
     }
+}
+
+async fn read_system_file(path: &Path) -> Result<Vec<u8>, ResolveError> {
+    text_file::empty_if_absent(tokio::fs::read(path).await)
+        .map_err(|error| ResolveError::Unreadable(path.into(), error.to_string()))
 }
 
 impl<T: Ord> Resolved<T> {

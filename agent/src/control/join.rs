@@ -89,10 +89,11 @@ impl Rejoin {
                 continue;
             }
             let Ok(token) = read_token(&path) else { continue };
+            let Ok(joined_by) = self.dir.join_token_name() else { continue };
             let agent = DisconnectedAgent {
                 id: &self.identity.id(),
                 has_failed: state.problem.is_some(),
-                joined_by: &self.dir.join_token_name(),
+                joined_by: &joined_by,
                 last_tried: tried.as_ref(),
             };
             let redeemed = match rejoin_action(&agent, &token) {

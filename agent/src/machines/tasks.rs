@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use futures::future::join_all;
 use rialto_control::state::hosts::gateway_machine_name;
-use rialto_types::error::{Code, Problem};
+use rialto_types::error::{Chain, Code, Problem};
 use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::fleet::{FleetPoll, FleetTable};
 use rialto_types::id::{GatewayName, InstanceId, Role};
@@ -125,7 +125,9 @@ impl MachineTasks {
 
     async fn poll(&self, may_forget: bool) -> Result<(), Problem> {
         let FleetService { bridges, roster, trust, .. } = &self.service;
-        let (name, clock, joined_by) = (self.name(), identity::now(), self.dir.join_token_name());
+        let unreadable = |error| Problem::new(Code::AgentSilent, Chain(&error).to_string());
+        let joined_by = self.dir.join_token_name().map_err(unreadable)?;
+        let (name, clock) = (self.name(), identity::now());
         let poll = {
             let roster = roster.borrow();
             FleetPoll {

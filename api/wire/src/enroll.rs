@@ -219,10 +219,13 @@ impl IdentityDir {
         file::write_private(&self.file("contacts.json"), &contacts).map_err(Error::Dir)
     }
 
-    /// The name of the join token that issued this identity; empty if unknown.
-    pub fn join_token_name(&self) -> String {
-        let bytes = file::read_private(&self.file(JOINED_BY), limits::ADDRESS_FILE_BYTES_MAX);
-        String::from_utf8(bytes.unwrap_or_default()).unwrap_or_default()
+    /// The name of the join token that issued this identity; empty if none was stored. The control
+    /// plane takes an agent with another name for a replaced one, so a failed read is an error.
+    pub fn join_token_name(&self) -> Result<String, file::Error> {
+        match file::read_private(&self.file(JOINED_BY), limits::ADDRESS_FILE_BYTES_MAX) {
+            Err(error) if error.is_not_found() => Ok(String::new()),
+            bytes => Ok(String::from_utf8(bytes?).unwrap_or_default()),
+        }
     }
 
     /// Stores an identity together with the name of its join token.
@@ -242,7 +245,8 @@ impl IdentityDir {
                 Err(error) => return Err(Error::Dir(error)),
             };
         }
-        let joined_by = Some(self.join_token_name()).filter(|name| !name.is_empty());
+        let joined_by =
+            Some(self.join_token_name().map_err(Error::Dir)?).filter(|it| !it.is_empty());
         contents.extend(joined_by.map(|name| (JOINED_BY.to_owned(), name.into_bytes())));
         Ok(Some(contents))
     }

@@ -40,23 +40,31 @@ fn earlier_resolvers_are_retained_if_the_file_names_only_the_proxy() {
     let own = addresses(["127.0.0.1:53"]);
     let places =
         ResolverDiscovery::with_files(vec![path("system"), path("platform")], dir.path(), own);
-    assert_eq!(places.discover_and_persist(), [], "there is nobody but this proxy");
+    assert_eq!(
+        places.discover_and_persist().expect("readable"),
+        [],
+        "there is nobody but this proxy"
+    );
 
     put("system", "nameserver 192.0.2.1\nnameserver fe80::1%7\n");
     let first = addresses(["192.0.2.1:53", "[fe80::1%7]:53"]);
-    assert_eq!(places.discover_and_persist(), first);
+    assert_eq!(places.discover_and_persist().expect("readable"), first);
     assert!(places.is_bypassed());
     put("system", "nameserver 127.0.0.1\n");
     assert!(!places.is_bypassed());
-    assert_eq!(places.discover_and_persist(), first, "those of before");
+    assert_eq!(places.discover_and_persist().expect("readable"), first, "those of before");
     put("system", "");
-    assert_eq!(places.discover_and_persist(), first, "the file is being written");
+    assert_eq!(
+        places.discover_and_persist().expect("readable"),
+        first,
+        "the file is being written"
+    );
 
     // The platform's current resolvers take precedence over the saved ones.
     put("platform", "nameserver 192.0.2.2\n");
-    assert_eq!(places.discover_and_persist(), addresses(["192.0.2.2:53"]));
+    assert_eq!(places.discover_and_persist().expect("readable"), addresses(["192.0.2.2:53"]));
     put("system", "nameserver 127.0.0.1\nnameserver 192.0.2.3\n");
-    assert_eq!(places.discover_and_persist(), addresses(["192.0.2.3:53"]));
+    assert_eq!(places.discover_and_persist().expect("readable"), addresses(["192.0.2.3:53"]));
 }
 
 #[test]
@@ -64,7 +72,15 @@ fn a_missing_file_falls_back_to_localhost() {
     let dir = tempfile::tempdir().expect("a folder");
     let own = addresses(["192.0.2.9:53"]);
     let places = ResolverDiscovery::with_files(vec![dir.path().join("none")], dir.path(), own);
-    assert_eq!(places.discover_and_persist(), addresses(["127.0.0.1:53"]));
+    assert_eq!(places.discover_and_persist().expect("readable"), addresses(["127.0.0.1:53"]));
+}
+
+#[test]
+fn a_file_that_cannot_be_read_does_not_fall_back() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let files = vec![dir.path().join("too long".repeat(100))];
+    let places = ResolverDiscovery::with_files(files, dir.path(), Vec::new());
+    places.discover_and_persist().expect_err("the current resolvers stay");
 }
 
 #[test]

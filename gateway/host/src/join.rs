@@ -111,7 +111,8 @@ pub(crate) async fn recover(host: &HostState) {
 async fn rejoin(host: &HostState, token: &JoinToken) -> bool {
     let (config, identity) = (&host.config, &host.tls.identity);
     let mut previous = previous(&identity.svid());
-    previous.is_usable &= identity_dir(config).join_token_name() == token.name.as_str();
+    let Ok(joined_by) = identity_dir(config).join_token_name() else { return true };
+    previous.is_usable &= joined_by == token.name.as_str();
     match redeem(token, &config.id(), &previous).await {
         Ok(enrolled) => {
             if let Err(error) = store(config, &enrolled, token) {

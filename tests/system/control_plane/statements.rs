@@ -294,7 +294,8 @@ async fn an_agent_states_nothing_once_another_process_reports_for_its_cluster() 
     let message = |message| AgentMessage { message: Some(message) };
     let open = async || {
         let (sender, outgoing) = mpsc::channel(8);
-        let (format, joined_by) = (Format::CURRENT.into(), east.dir.join_token_name());
+        let (format, joined_by) =
+            (Format::CURRENT.into(), east.dir.join_token_name().expect("readable"));
         let hello = AgentHello { format, joined_by, ..AgentHello::default() };
         sender.send(message(FromAgent::Hello(hello))).await.expect("room");
         let Agent { bridges, identity, member, .. } = &east.agent;

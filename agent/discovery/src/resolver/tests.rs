@@ -127,6 +127,17 @@ async fn a_missing_name_differs_from_a_failure() {
 }
 
 #[tokio::test]
+async fn a_name_is_not_missing_because_the_hosts_file_cannot_be_read() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let mut resolver = resolver(&dir).await;
+    resolver.hosts_file = dir.path().join("absent");
+    assert_eq!(resolver.lookup_host("missing.test").await, Err(ResolveError::NotFound));
+    resolver.hosts_file = dir.path().join("too long".repeat(100));
+    let failed = resolver.lookup_host("missing.test").await;
+    assert!(matches!(failed, Err(ResolveError::Unreadable(..))), "{failed:?}");
+}
+
+#[tokio::test]
 async fn a_datagram_that_cannot_be_read_is_followed_by_tcp() {
     let dir = tempfile::tempdir().expect("a directory");
     let resolver = resolver(&dir).await;

@@ -51,7 +51,9 @@ async fn query_server(server: SocketAddr) -> Result<ForwardingStatus, Error> {
                 return Ok(ForwardingStatus::NxDomain);
             }
             Err(ResolveError::Code(_, code)) => return Ok(ForwardingStatus::Refused(code)),
-            Err(ResolveError::Exchange(_, reason)) => Error::Exchange(server, reason),
+            Err(ResolveError::Exchange(_, reason) | ResolveError::Unreadable(_, reason)) => {
+                Error::Exchange(server, reason)
+            }
             Err(ResolveError::Timeout(_) | ResolveError::NoServer) => Error::Timeout(server),
         };
     }

@@ -64,6 +64,17 @@ fn persisted_credentials_are_loaded_again() {
 }
 
 #[test]
+fn an_unreadable_token_name_differs_from_a_missing_one() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let identity = IdentityDir::new(dir.path());
+    identity.store(&enrolled(&issuer(), limits::CERTIFICATE_TTL)).expect("stored");
+    assert_eq!(identity.join_token_name().expect("earlier releases store none"), "");
+    std::os::unix::fs::symlink(JOINED_BY, identity.file(JOINED_BY)).expect("a link to itself");
+    identity.join_token_name().expect_err("it cannot be opened");
+    identity.contents().expect_err("the copy would lack it");
+}
+
+#[test]
 fn a_certificate_for_another_key_is_refused() {
     let issuer = issuer();
     let mine = KeyRequest::new().expect("a key");
