@@ -66,6 +66,9 @@ pub(crate) const HTTP_PENDING_READ_BYTES: usize = 64 * 1024;
 /// the window that all streams of an older peer's connection share.
 pub(crate) const HTTP_PENDING_STREAM_BYTES_MAX: usize = 8 * 1024 * 1024;
 pub(crate) const HTTP_PENDING_UNREAD_BYTES_MAX: usize = 96 * 1024 * 1024;
+/// After an error response to a larger request body, the endpoint's connection is not reused.
+/// Servers read about this much together with the headers.
+pub(crate) const HTTP_REFUSED_BODY_BYTES_MAX: u64 = 4 * 1024;
 /// Bytes read from a socket at once.
 pub(crate) const HTTP_READ_BYTES_MAX: usize = 32 * 1024;
 /// Bytes of a request body that are buffered for retries.

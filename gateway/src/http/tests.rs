@@ -345,6 +345,25 @@ async fn an_ambiguous_response_becomes_502_and_its_connection_is_not_reused() {
 }
 
 #[tokio::test]
+async fn an_endpoints_connection_is_not_reused_after_a_refused_upload() {
+    local(async {
+        for (status, bytes, connections) in [(413, 5_000, 2), (413, 100, 1), (200, 5_000, 1)] {
+            let response = format!("HTTP/1.1 {status} X\r\nContent-Length: 0\r\n\r\n");
+            let origin = Server::start(move |_| response.clone()).await;
+            let world = World::with(&[("east", &origin)]).await;
+            let mut client = Client::of(&world).await;
+            let head = format!("POST / HTTP/1.1\r\nHost: a\r\nContent-Length: {bytes}\r\n\r\n");
+            for _ in 0..2 {
+                client.send(&(head.clone() + &"x".repeat(bytes))).await;
+                assert_eq!(client.response().await.0, status);
+            }
+            assert_eq!(origin.connection_count(), connections, "{status} to {bytes} bytes");
+        }
+    })
+    .await;
+}
+
+#[tokio::test]
 async fn extra_bytes_after_a_response_reach_no_client() {
     local(async {
         let smuggled = "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok\

@@ -248,7 +248,10 @@ pub(crate) async fn serve<C: ChunkSource>(
                 };
                 match result {
                     Ok(response) => {
-                        if response.is_reusable && !head.has_connection_auth() {
+                        // A server that refuses an upload often closes without having read it.
+                        let may_be_unread = response.status >= 400
+                            && request.body_bytes() > limits::HTTP_REFUSED_BODY_BYTES_MAX;
+                        if response.is_reusable && !may_be_unread && !head.has_connection_auth() {
                             pool.checkin(key, stream);
                         }
                         return Ok(response);
