@@ -117,7 +117,7 @@ impl WorkerState {
         let Tables { snapshot, local, .. } = tables;
         services.into_iter().flat_map(|it| boundary::of(snapshot, it)).find_map(|it| {
             let is_outside = |relay: &&ClusterName| {
-                boundary::crossed(snapshot, [it], (&local.cluster, relay)).is_some()
+                boundary::crossed_by_relay(snapshot, [it], (&local.cluster, relay)).is_some()
             };
             let relay = relays.iter().find(is_outside)?;
             Some(format!("the tunnel to {peer} passes the relay `{relay}`, but {it}"))
@@ -130,7 +130,9 @@ impl WorkerState {
 
     /// Opens and closes tunnels according to the demand.
     pub(crate) fn update_peers(&self) {
-        let peers = self.tables.with(|it| self.demand.peers(&it.snapshot, &it.local.cluster));
+        let peers = self.tables.with(|Tables { snapshot, local, .. }| {
+            self.demand.peers(snapshot, &local.cluster, self.pool.is_relayed_by(&local.cluster))
+        });
         self.pool.set_peers(&peers);
         self.forget_idle_peers();
     }

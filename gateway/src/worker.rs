@@ -203,13 +203,12 @@ impl Worker {
             shared.metrics.peer_events.get_or_create(&PeerEvent { event, reason }).inc();
         };
         match event {
-            // An edge only calls. It says nothing about the health of its cluster.
             PoolEvent::Up { peer, .. }
             | PoolEvent::Down { peer, .. }
             | PoolEvent::Summary { peer, .. }
             | PoolEvent::DeadPorts { peer, .. }
             | PoolEvent::Draining { peer }
-                if peer.edge.is_some() => {}
+                if !self.is_call_target(&peer) => {}
             PoolEvent::Summary { peer, .. } | PoolEvent::DeadPorts { peer, .. }
                 if self.is_unlisted(&peer) => {}
             PoolEvent::Borrowed { peer } => self.handle_connected(&peer),
@@ -259,6 +258,12 @@ impl Worker {
         shared.health.dispatch_notices();
     }
 
+    /// Only the health of these peers counts. An edge only calls, and the gateways of an edge's own
+    /// cluster only relay for it.
+    fn is_call_target(&self, peer: &PeerId) -> bool {
+        peer.edge.is_none() && self.shared.tables.with(|it| peer.cluster != it.local.cluster)
+    }
+
     /// A gateway that was removed from its cluster can still dial, but does not speak for it.
     fn is_unlisted(&self, peer: &PeerId) -> bool {
         let tables = self.shared.tables.current();
@@ -306,8 +311,14 @@ impl Worker {
         let tables = self.shared.tables.current();
         let domain = id.trust_domain();
         let edge = id.as_edge().map(|(name, _)| SpiffeId::edge_caller(&domain, &name));
+        let is_edge_and_gateway = edge.is_some() != self.frontend.is_some();
         match tables.snapshot.clusters.values().find(|entry| entry.trust_domain == domain) {
-            Some(entry) if entry.name == tables.local.cluster => Err(IdentityError::Local(id)),
+            // Within a cluster, only a relay's gateways and its edges connect.
+            Some(entry)
+                if entry.name == tables.local.cluster && !(entry.relay && is_edge_and_gateway) =>
+            {
+                Err(IdentityError::Local(id))
+            }
             // A removed gateway keeps its certificate, so expiry is the only way to lock it out.
             // No snapshot lists edges, so the grace period always applies to them.
             Some(entry)

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.federation import NAMESPACE, Federation, resource, write
+from harness.federation import GATEWAY, NAMESPACE, Federation, kill, reference, resource, write
 from harness.processes import running, wait_for
 from networks.sites import HUB, PORT, Namespace, Site, behind_nat, behind_proxy, internet
 
@@ -50,6 +50,8 @@ def started(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Sites]:
         hub = Site(federation, "hub", Namespace())
         left, right = behind_nat(federation, "left"), behind_nat(federation, "right")
         proxied = behind_proxy(federation, "proxied")
+        (hub.home / "objects").mkdir()
+        hub.config["agent"]["edge"] = {"objects": str(hub.home / "objects")}
         hub.start(4, PUBLIC)
         left.start(1, OUTBOUND_ONLY | {"carriers": "quic"})
         right.start(3, OUTBOUND_ONLY | {"carriers": "tcp"})
@@ -114,6 +116,43 @@ def test_without_a_relay_only_direct_paths_work_and_check_says_so(sites: Sites) 
     assert sites.hub.call(sites.right) == ["right"] * 40
     wait_for("a report without the link", lambda: "relayed by" not in sites.check())
     wait_for("the fix in `check`", lambda: "`spec.relay: true`" in sites.check())
+
+
+def test_an_edge_of_the_relay_reaches_the_sites_through_its_own_gateway(sites: Sites) -> None:
+    servers = [sites.left, sites.right, sites.proxied]
+    rules = [
+        {
+            "matches": [{"path": {"value": f"/{it.name}"}}],
+            "backendRefs": [reference(it.name) | {"port": 8080}],
+        }
+        for it in servers
+    ]
+    route = resource("HTTPRoute", "sites", {"parentRefs": [{"name": GATEWAY}], "rules": rules})
+    hub = sites.hub.cluster
+    sites.federation.start_edge(hub, [{"name": "web", "port": 8000, "protocol": "HTTP"}], [route])
+
+    def calls() -> list[str]:
+        urls = (f"http://{hub.host}:8000/{it.name}" for it in servers)
+        return [sites.hub.curl(url).split()[0] for url in urls]
+
+    def wait_until_served() -> None:
+        wait_for("calls through the edge", lambda: calls() == [it.name for it in servers])
+
+    warning = "edge edge of hub is connected to no gateway of"
+    try:
+        wait_until_served()
+        only = {"targetRefs": [reference("left")], "only": ["left"]}
+        sites.federation.apply([resource("FailoverPolicy", "left", only)])
+        assert calls()[0] == "left", "a call that begins in the relay crosses no boundary there"
+        sites.federation.delete([resource("FailoverPolicy", "left", only)])
+        sites.hub.start(4, PUBLIC)
+        wait_until_served()
+        wait_for("a check without the warning", lambda: warning not in sites.check())
+        sites.set_relay(False)
+        wait_for("the refusals", lambda: calls() == ["RIA2003"] * 3)
+        wait_for("the warning", lambda: warning in sites.check())
+    finally:
+        kill(hub.edge_pid)
 
 
 def test_a_direct_path_replaces_the_relay(sites: Sites) -> None:

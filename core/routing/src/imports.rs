@@ -71,11 +71,28 @@ pub fn may_call(
         && !deny.iter().filter(|it| it.jwt.is_none()).flat_map(|it| &it.rules).any(denies_all)
 }
 
+/// The clusters through which a gateway of `own` may connect to others. An outbound-only site dials
+/// gateways and no edges, so an edge also uses the gateways of its own cluster.
+pub fn relay_clusters(
+    snapshot: &Snapshot,
+    own: &ClusterName,
+    is_edge: bool,
+) -> BTreeSet<ClusterName> {
+    let others = || snapshot.clusters.values().filter(|it| it.name != *own);
+    let needs_own = is_edge && others().any(|it| has_outbound_only(&it.gateways));
+    let relays = snapshot.clusters.values().filter(|it| it.relay);
+    relays.map(|it| &it.name).filter(|it| needs_own || *it != own).cloned().collect()
+}
+
+fn has_outbound_only(gateways: &[GatewayAddress]) -> bool {
+    gateways.iter().any(GatewayAddress::is_outbound_only)
+}
+
 /// The clusters whose tunnels stay open while nobody calls them: relays, those that cannot be
 /// dialled, and the targets of a failover, whose health must be known before it begins.
 pub fn standing_clusters(snapshot: &Snapshot, own: &ClusterName) -> BTreeSet<ClusterName> {
-    let undialled = |gateways: &[GatewayAddress]| gateways.iter().any(|it| it.is_outbound_only());
-    let special = snapshot.clusters.values().filter(|it| it.relay || undialled(&it.gateways));
+    let special =
+        snapshot.clusters.values().filter(|it| it.relay || has_outbound_only(&it.gateways));
     let with_failover = snapshot
         .services
         .values()

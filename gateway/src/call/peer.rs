@@ -30,6 +30,10 @@ pub(crate) fn admit(
         let text = "the gateway has just started and has no endpoints yet";
         return Err(StreamRefusal::new(RefusalCode::Overloaded, text));
     }
+    if peer.cluster == tables.local.cluster {
+        let text = "a gateway only relays for the edges of its own cluster";
+        return Err(StreamRefusal::new(RefusalCode::Denied, text));
+    }
     let caller = verify_caller(&tables, peer, &open)?;
     Ok(AdmittedStream { guard, open, caller })
 }

@@ -108,14 +108,18 @@ impl DemandTracker {
         self.clusters.borrow().is_some()
     }
 
-    /// The gateways of the needed clusters.
+    /// The gateways of the needed clusters. Only an edge `needs_own`, as its relay.
     pub(super) fn peers(
         &self,
         snapshot: &Snapshot,
         own: &ClusterName,
+        needs_own: bool,
     ) -> BTreeMap<PeerId, GatewayAddress> {
         let clusters = self.clusters.borrow();
-        let is_needed = |name| name != own && clusters.as_ref().is_none_or(|it| it.contains(name));
+        let is_needed = |name| match name == own {
+            true => needs_own,
+            false => clusters.as_ref().is_none_or(|it| it.contains(name)),
+        };
         let needed = snapshot.clusters.values().filter(|entry| is_needed(&entry.name));
         let gateways = needed.flat_map(|entry| entry.gateways.iter().map(move |it| (entry, it)));
         // A new zone must not replace the connections, as a new address does.

@@ -94,11 +94,10 @@ impl Worker {
             }
             return;
         }
-        let others = || snapshot.clusters.values().filter(|entry| entry.name != local.cluster);
-        let relays = others().filter(|entry| entry.relay).map(|entry| entry.name.clone());
+        let relays = imports::relay_clusters(snapshot, &local.cluster, self.frontend.is_some());
         let is_relay = snapshot.clusters.get(&local.cluster).is_some_and(|own| own.relay);
-        self.shared.pool.set_relays(relays.collect(), is_relay);
-        self.shared.pool.avoid_relays(boundary::avoided_relays(snapshot, &local.cluster));
+        self.shared.pool.avoid_relays(boundary::avoided_relays(snapshot, &local.cluster, &relays));
+        self.shared.pool.set_relays(relays, is_relay);
         self.shared.health.state.borrow_mut().handle_snapshot(snapshot);
         self.update_tunnels();
         self.reconcile_listeners();
@@ -163,8 +162,7 @@ impl Worker {
         self.shared.flows.reap_tasks();
         self.shared.health.handle_tick(now);
         let connections = self.live_connections();
-        // An edge says nothing about the health of its cluster.
-        let to_gateways = connections.iter().filter(|report| report.peer.edge.is_none());
+        let to_gateways = connections.iter().filter(|report| self.is_call_target(&report.peer));
         for report in to_gateways.filter(|report| report.idle_time < limits::WORKER_TICK) {
             let path = super::path_stats(&report.stats);
             let peer = super::peer_ref(&report.peer);
@@ -234,6 +232,8 @@ impl Worker {
         {
             traffic::add_failed_links(&mut report, self.shared.pool.unreachable_peers());
         }
+        // An edge's connection to its own cluster's relay links no two clusters.
+        self.shared.tables.with(|it| report.links.retain(|link| link.cluster != it.local.cluster));
         report
     }
 

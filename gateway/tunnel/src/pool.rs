@@ -127,7 +127,7 @@ struct TunnelPoolInner {
     migrations: mpsc::Sender<MigrationRequest>,
     /// `None` if this is the gateway's only worker.
     siblings: Option<SharedConnections>,
-    /// The other clusters that may relay.
+    /// The clusters that may relay.
     relays: RefCell<BTreeSet<ClusterName>>,
     /// Those of them that are used only while no other one reaches the peer.
     avoided_relays: RefCell<BTreeSet<ClusterName>>,

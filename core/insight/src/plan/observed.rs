@@ -166,7 +166,9 @@ impl ObservedHealth {
         let mut relays: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
         if state.clusters().any(|it| it.spec.relay) {
             for link in observations.traffic.links(observations.over) {
-                let Some(relay) = link.relay.filter(|_| link.connections > 0) else { continue };
+                // An edge's own cluster is no third one.
+                let is_used = |relay: &ClusterName| link.connections > 0 && *relay != link.from;
+                let Some(relay) = link.relay.filter(is_used) else { continue };
                 for pair in [(link.from.clone(), link.to.clone()), (link.to, link.from)] {
                     relays.entry(pair).or_default().insert(relay.clone());
                 }

@@ -68,17 +68,30 @@ fn authorizing_clusters<'a>(
     asked.filter_map(|it| snapshot.services.get(it)).flat_map(|it| it.clusters.keys())
 }
 
-/// The relays that are closed to more services than another relay is. All services share a tunnel.
-pub fn avoided_relays(snapshot: &Snapshot, own: &ClusterName) -> BTreeSet<ClusterName> {
-    let relays = || snapshot.clusters.values().filter(|it| it.relay && it.name != *own);
-    if relays().count() < 2 {
+/// The first boundary that a call from `own` would cross by passing `relay`. A call that begins in
+/// the relay's cluster is there already.
+pub fn crossed_by_relay<'b>(
+    snapshot: &Snapshot,
+    boundaries: impl IntoIterator<Item = &'b Boundary>,
+    (own, relay): (&ClusterName, &ClusterName),
+) -> Option<&'b Boundary> {
+    crossed(snapshot, boundaries, (own, relay)).filter(|_| own != relay)
+}
+
+/// The `relays` that are closed to more services than another one is. All services share a tunnel.
+pub fn avoided_relays(
+    snapshot: &Snapshot,
+    own: &ClusterName,
+    relays: &BTreeSet<ClusterName>,
+) -> BTreeSet<ClusterName> {
+    if relays.len() < 2 {
         return BTreeSet::new();
     }
     let closed_to = |relay| {
         let all = snapshot.services.values().map(|it| &it.failover.boundaries);
-        all.filter_map(|it| crossed(snapshot, it, (own, relay))).count()
+        all.filter_map(|it| crossed_by_relay(snapshot, it, (own, relay))).count()
     };
-    let counts: Vec<_> = relays().map(|it| (closed_to(&it.name), &it.name)).collect();
+    let counts: Vec<_> = relays.iter().map(|it| (closed_to(it), it)).collect();
     let least = counts.iter().min().map_or(0, |(count, _)| *count);
     counts.into_iter().filter(|(count, _)| *count > least).map(|(_, it)| it.clone()).collect()
 }

@@ -94,6 +94,10 @@ impl TunnelPool {
         self.inner.upkeep_due.notify_one();
     }
 
+    pub fn is_relayed_by(&self, cluster: &ClusterName) -> bool {
+        self.inner.relays.borrow().contains(cluster)
+    }
+
     /// Moves connections away from these relays, wherever another one reaches the peer.
     pub fn avoid_relays(&self, clusters: BTreeSet<ClusterName>) {
         if *self.inner.avoided_relays.borrow() != clusters {

@@ -3,12 +3,14 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+use rialto_types::resource::cluster::GatewayAddress;
 use rialto_types::resource::service::Transport;
 use rialto_types::snapshot::NamesEntry;
 
 use crate::admission;
 use crate::authorize::{Call, CallerInfo, Operation};
 use crate::choose::boundary;
+use crate::imports::relay_clusters;
 use crate::testing::world::{World, parse};
 
 #[test]
@@ -138,9 +140,31 @@ fn a_relay_beyond_a_boundary_is_avoided() {
         world.run(&format!("cluster {relay} region={region}"));
         world.snapshot.clusters.get_mut(relay).expect("added").relay = true;
     }
-    assert!(boundary::avoided_relays(&world.snapshot, &parse("east")).is_empty());
+    let avoided = |world: &World| {
+        let relays = relay_clusters(&world.snapshot, &parse("east"), false);
+        boundary::avoided_relays(&world.snapshot, &parse("east"), &relays)
+    };
+    assert!(avoided(&world).is_empty());
     world.run("boundary b/s sameRegion");
-    assert_eq!(boundary::avoided_relays(&world.snapshot, &parse("east")), [parse("west")].into());
+    assert_eq!(avoided(&world), [parse("west")].into());
+}
+
+#[test]
+fn an_edge_reaches_an_outbound_only_site_through_its_own_cluster() {
+    let (mut world, own) = (with_zones("a", ""), parse("east"));
+    world.run("cluster west region=eu gateways=g@192.0.2.1:9443");
+    for relay in ["east", "west"] {
+        world.snapshot.clusters.get_mut(relay).expect("added").relay = true;
+    }
+    assert_eq!(relay_clusters(&world.snapshot, &own, true), [parse("west")].into());
+    let site = world.snapshot.clusters.get_mut("west").expect("added");
+    site.gateways[0].address = GatewayAddress::OUTBOUND_ONLY;
+    assert_eq!(relay_clusters(&world.snapshot, &own, false), [parse("west")].into());
+    let relays = relay_clusters(&world.snapshot, &own, true);
+    assert_eq!(relays, [parse("east"), parse("west")].into());
+    world.run("cluster north");
+    world.run("boundary b/s only=north");
+    assert_eq!(boundary::avoided_relays(&world.snapshot, &own, &relays), [parse("west")].into());
 }
 
 /// Each letter is the zone of one endpoint.
