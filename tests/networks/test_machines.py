@@ -366,6 +366,19 @@ def test_a_host_avoids_a_gateway_that_has_lost_its_tunnels(fleet):
 
 
 @pytest.mark.slow
+def test_a_host_avoids_a_gateway_that_has_lost_the_endpoints_machine(fleet):
+    rule = f"type filter hook input priority 0; ip saddr {fleet.first.address} drop;"
+    fleet.second.shell("nft -f -", f"table ip cut {{\nchain input {{ {rule} }}\n}}\n")
+    try:
+        fleet.wait_for_finding("its agent is unreachable")
+        with pytest.raises(RuntimeError):
+            fleet.first.get(host_of("second"))
+        assert {fleet.web.get(host_of("second")) for _ in range(30)} == {"second"}
+    finally:
+        fleet.second.shell("nft delete table ip cut")
+
+
+@pytest.mark.slow
 def test_a_gateway_machine_without_file_descriptors_keeps_its_hosts(fleet):
     active, _ = fleet.active_and_standby()
     log, limit = active.home / "node.log", ["prlimit", "--pid", str(active.process.pid)]

@@ -10,7 +10,7 @@ pub(crate) const GATEWAY_ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 pub(crate) const GATEWAY_AVOID_TIME: Duration = Duration::from_secs(5);
 /// How long a gateway may take to accept a header; it only looks into its tables.
 pub(crate) const GATEWAY_RESPONSE_TIME_MAX: Duration = Duration::from_millis(1_500);
-/// If this many gateways have no tunnel for a call, the fault is probably at the other end.
+/// If this many gateways cannot pass a call on, the fault is probably at the other end.
 pub(crate) const CUT_OFF_GATEWAYS_MAX: usize = 3;
 /// How long refused calls are retried. A gateway learns of a new host or service a moment later.
 pub(crate) const REFUSAL_RETRY_TIME: Duration = Duration::from_secs(1);

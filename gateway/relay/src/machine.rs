@@ -59,8 +59,9 @@ pub struct EndpointHeader {
 pub enum MachineReply {
     Accepted,
     Refused(String),
-    /// The gateway has no tunnel for this call. The host closes the connection if another gateway
-    /// accepts, and otherwise calls [`insist`], so that the workload gets the gateway's own error.
+    /// The gateway has no tunnel or endpoint for this call. The host closes the connection if
+    /// another gateway accepts, and otherwise calls [`insist`], so that the workload gets the
+    /// gateway's own error.
     CutOff,
 }
 

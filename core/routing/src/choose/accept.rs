@@ -33,8 +33,9 @@ pub fn should_accept(
 }
 
 /// Whether another gateway of this cluster might do better: some cluster could serve the port, or
-/// a backend of its route, but this gateway has a tunnel to none of them. `unreachable` lists the
-/// peers that have failed without `health` knowing it yet.
+/// a backend of its route, but this gateway has a tunnel to none of them. Or only this cluster
+/// could, and this gateway reaches none of its endpoints. `unreachable` lists the peers that have
+/// failed without `health` knowing it yet.
 pub fn is_cut_off(
     snapshot: &Snapshot,
     table: &LocalTable,
@@ -54,11 +55,16 @@ pub fn is_cut_off(
     let rules = snapshot.routes.get(service).into_iter().flat_map(|entry| &entry.rules);
     let rules = rules.filter(|rule| !rule.udp && rule.port.is_none_or(|it| it == port));
     let backends = rules.flat_map(|rule| &rule.backends).filter(|it| it.weight > 0);
-    let backends = backends.map(|it| (&it.service, it.port.unwrap_or(port)));
-    backends.chain([(service, port)]).any(|(backend, port)| {
+    let backends = backends.map(|it| (&it.service, it.port.unwrap_or(port), true));
+    // A service with a route needs no endpoints of its own.
+    let is_unrouted = backends.clone().next().is_none();
+    backends.chain([(service, port, is_unrouted)]).any(|(backend, port, needs_endpoints)| {
         let Some(entry) = snapshot.services.get(backend) else { return false };
         let mut live = live_clusters(snapshot, table, health, (entry, port), now).peekable();
-        live.peek().is_some() && !live.any(is_reachable)
+        match live.peek() {
+            Some(_) => !live.any(is_reachable),
+            None => needs_endpoints && entry.clusters.contains_key(&table.cluster),
+        }
     })
 }
 
