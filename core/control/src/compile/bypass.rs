@@ -46,15 +46,16 @@ pub(super) fn check(state: &State, resource: &Resource, problems: &mut Vec<Probl
             );
             warn(detail, "set `nameServers` or `addresses` in the ExternalService");
         }
-        let open = backends(state, service).into_iter();
-        let open = open.filter(|it| !targets.contains(it) && is_open(state, it));
+        let mut backends = backends(state, service);
+        // A subset has the policies of its service.
+        backends.retain(|it| state.subset(it).is_none_or(|it| !targets.contains(&it.service)));
+        let open = backends.iter().filter(|it| !targets.contains(it) && is_open(state, it));
         let open = open.map(|it| it.to_string()).collect::<Vec<_>>().join(", ");
         if !open.is_empty() {
             let detail =
                 format!("{service} is routed to {open}, which every caller can call directly");
             warn(detail, "add them to `targetRefs`");
-        } else if let Some(backend) =
-            backends(state, service).iter().find(|it| is_laxer(state, it, &resource.spec))
+        } else if let Some(backend) = backends.iter().find(|it| is_laxer(state, it, &resource.spec))
         {
             let detail = format!(
                 "{service} is routed to {backend}, whose own callers skip its requirements"
@@ -106,6 +107,7 @@ fn is_open(state: &State, service: &ServiceName) -> bool {
     state.is_exported(service)
         && !guardrails.iter().any(|(_, spec)| spec.deny_by_default)
         && access::compile(state, service).is_none()
+        && state.subset(service).is_none_or(|it| access::compile(state, &it.service).is_none())
 }
 
 /// Whether a backend lacks a requirement of its parent's policy.
