@@ -31,7 +31,7 @@ pub struct TlsTarget {
 }
 
 /// What an endpoint's certificate must satisfy.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct BackendValidation {
     /// Empty for the system's CAs.
@@ -58,7 +58,7 @@ pub enum SubjectName {
     },
 }
 
-#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 struct TargetRef {
     group: String,

@@ -24,7 +24,7 @@ use crate::text;
 mod kind;
 mod protection;
 mod selectors;
-mod shape;
+pub(crate) mod shape;
 
 pub use kind::{BuiltInRole, Category, Kind, Permission, RoleKind, RoleRule, RoleSpec, Spec};
 pub use protection::{DELETION_PROTECTION, UNPROTECT_HINT};
@@ -187,6 +187,7 @@ impl Resource {
 pub struct Document {
     pub api_version: String,
     pub kind: String,
+    #[serde(deserialize_with = "shape::only_object")]
     pub metadata: Metadata,
     #[serde(default)]
     pub spec: Value,

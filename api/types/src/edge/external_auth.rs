@@ -1,13 +1,13 @@
 //! Gateway API's `ExternalAuth` filter.
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::object::{ObjectRef, parse_field};
 use crate::authorizer::AuthorizerOptions;
 use crate::resource::validate::{FieldError, invalid};
 
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct ExternalAuth {
     protocol: String,
@@ -18,7 +18,7 @@ struct ExternalAuth {
     forward_body: ForwardBody,
 }
 
-#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 struct HttpAuth {
     path: String,
@@ -26,13 +26,13 @@ struct HttpAuth {
     allowed_response_headers: Vec<String>,
 }
 
-#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 struct GrpcAuth {
     allowed_headers: Vec<String>,
 }
 
-#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 struct ForwardBody {
     max_size: u16,

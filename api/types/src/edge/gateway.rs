@@ -27,7 +27,7 @@ impl Gateway {
 }
 
 /// The spec of a Gateway. Fields that Rialto does not support are parsed so that it can say so.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct GatewaySpec {
     #[serde(default)]
@@ -53,13 +53,13 @@ impl GatewaySpec {
     }
 }
 
-#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 struct AllowedListeners {
     namespaces: ListenerNamespaces,
 }
 
-#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 struct ListenerNamespaces {
     from: Option<NamespacesFrom>,
@@ -78,41 +78,41 @@ pub(super) fn check_listeners(listeners: &[Listener]) -> Result<(), FieldError> 
 }
 
 /// Client certificates: those that clients must present, and the one that backends get.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct GatewayTls {
     frontend: FrontendTls,
     backend: BackendTls,
 }
 
-#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 struct FrontendTls {
     default: PortTls,
     per_port: Vec<PortOverride>,
 }
 
-#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 struct PortTls {
     validation: Option<FrontendValidation>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct PortOverride {
     port: u16,
     tls: PortTls,
 }
 
-#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 struct BackendTls {
     client_certificate_ref: Option<ObjectRef>,
 }
 
 /// The CAs of the clients' certificates.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct FrontendValidation {
     pub ca_certificate_refs: Vec<ObjectRef>,
@@ -120,7 +120,7 @@ pub struct FrontendValidation {
 }
 
 /// Whether a client without a valid certificate is refused.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ValidationMode {
     #[default]
     AllowValidOnly,
@@ -143,7 +143,7 @@ impl GatewayTls {
 }
 
 /// What to put on the Gateway's Deployment and Service, and where its parameters are.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct Infrastructure {
     pub labels: BTreeMap<String, String>,
@@ -153,7 +153,7 @@ pub struct Infrastructure {
 }
 
 /// A port, protocol and hostname on which a Gateway accepts traffic.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Listener {
     pub name: String,
@@ -167,7 +167,7 @@ pub struct Listener {
 }
 
 /// How a listener handles TLS.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct ListenerTls {
     pub mode: TlsMode,
@@ -177,7 +177,7 @@ pub struct ListenerTls {
 }
 
 /// Whether the edge or the backend ends TLS.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TlsMode {
     #[default]
     Terminate,
@@ -185,7 +185,7 @@ pub enum TlsMode {
 }
 
 /// The routes that may attach to a listener.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct AllowedRoutes {
     pub namespaces: AllowedNamespaces,
@@ -194,7 +194,7 @@ pub struct AllowedRoutes {
 }
 
 /// The namespaces whose routes or ListenerSets may attach.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct AllowedNamespaces {
     pub from: NamespacesFrom,
@@ -202,7 +202,7 @@ pub struct AllowedNamespaces {
 }
 
 /// How the namespaces are selected.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum NamespacesFrom {
     All,
     Selector,

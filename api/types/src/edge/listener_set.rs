@@ -1,6 +1,6 @@
 //! The ListenerSet object (`gateway.networking.k8s.io/v1`), which adds listeners to a Gateway.
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::gateway::{Listener, check_listeners};
@@ -22,7 +22,7 @@ impl ListenerSet {
 
     /// Parses and validates a `spec`. Fails only if it names no Gateway.
     pub fn parse(meta: ObjectMeta, spec: &Value) -> Result<Self, FieldError> {
-        #[derive(Deserialize)]
+        #[derive(Serialize, Deserialize)]
         #[serde(deny_unknown_fields)]
         struct ListenerSetSpec {
             #[serde(rename = "parentRef")]

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::id::{GatewayName, Namespace, Timestamp};
+use crate::object::shape;
 use crate::resource::validate::FieldError;
 use crate::text;
 
@@ -52,7 +53,7 @@ pub struct ObjectMeta {
 }
 
 /// A reference to a backend, a Secret or parameters. The default kind depends on the field.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ObjectRef {
     /// Empty for the core group.
@@ -82,7 +83,7 @@ pub struct ReferenceGrant {
 }
 
 /// The objects that may refer.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct GrantFrom {
     #[serde(default)]
@@ -92,7 +93,7 @@ pub struct GrantFrom {
 }
 
 /// The objects that may be referred to.
-#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct GrantTo {
     #[serde(default)]
@@ -105,7 +106,7 @@ pub struct GrantTo {
 impl ReferenceGrant {
     /// Parses the `spec` of a grant. One that cannot be parsed grants nothing.
     pub fn parse(namespace: Namespace, spec: &Value) -> Result<Self, FieldError> {
-        #[derive(Deserialize)]
+        #[derive(Serialize, Deserialize)]
         #[serde(deny_unknown_fields)]
         struct GrantSpec {
             from: Vec<GrantFrom>,
@@ -117,19 +118,20 @@ impl ReferenceGrant {
 }
 
 /// Parses the value of `field`; the error has the path of the field at fault.
-pub(crate) fn parse_field<T: DeserializeOwned>(
+pub(crate) fn parse_field<T: DeserializeOwned + Serialize>(
     field: &str,
     value: &Value,
 ) -> Result<T, FieldError> {
-    // Specs are parsed from an owned value; a borrowed one would compile their parsers again.
-    serde_path_to_error::deserialize(value.clone()).map_err(|error| {
+    let parsed: T = serde_path_to_error::deserialize(value).map_err(|error| {
         let field = match error.path().to_string().as_str() {
             "." | "?" => field.to_owned(),
             path if path.starts_with('[') => format!("{field}{path}"),
             path => format!("{field}.{path}"),
         };
         FieldError { field, reason: text::humanize_error(&error.inner().to_string()) }
-    })
+    })?;
+    let read = serde_json::to_value(&parsed).expect("it was read from JSON");
+    shape::check(format_args!("{field}"), value, &read).map(|()| parsed)
 }
 
 /// Unused features stay out of a table, so that an earlier release can read it.

@@ -278,7 +278,7 @@ fn parse_all_rules(
     Ok(parsed)
 }
 
-fn parse_checked<T: ResourceSpec + serde::de::DeserializeOwned>(
+fn parse_checked<T: ResourceSpec + serde::de::DeserializeOwned + Serialize>(
     spec: &Value,
 ) -> Result<T, FieldError> {
     let spec: T = parse_field("spec", spec)?;

@@ -21,6 +21,12 @@ fn an_invalid_route_keeps_its_gateways_and_names_the_field() {
         (RouteKind::Tcp, json!({ "hostnames": ["a.org"] }), "spec.hostnames"),
         (RouteKind::Http, json!({ "rule": [] }), "spec.rule"),
         (RouteKind::Udp, json!({}), "spec.rules"),
+        (RouteKind::Http, json!({ "rules": [{ "timeouts": [] }] }), "spec.rules[0].timeouts"),
+        (
+            RouteKind::Http,
+            json!({ "rules": [{ "matches": [{ "path": ["Exact", "/x"] }] }] }),
+            "spec.rules[0].matches[0].path",
+        ),
         (RouteKind::Http, backend(json!(7)), "spec.rules[0].backendRefs[0]"),
         (
             RouteKind::Tls,

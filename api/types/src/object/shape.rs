@@ -4,13 +4,16 @@
 //! would leave every field at its default.
 
 use std::fmt;
+use std::marker::PhantomData;
 
+use serde::de::value::MapAccessDeserializer;
+use serde::de::{Deserialize, Deserializer, MapAccess, Visitor};
 use serde_json::Value;
 
 use crate::resource::validate::{FieldError, invalid};
 
 /// Compares what was `written` with what was `read` from it, serialized again.
-pub(super) fn check(
+pub(crate) fn check(
     field: fmt::Arguments<'_>,
     written: &Value,
     read: &Value,
@@ -31,4 +34,25 @@ pub(super) fn check(
         }
         _ => Ok(()),
     }
+}
+
+/// For a field that is read directly from text, so that there is nothing to compare.
+pub(super) fn only_object<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
+    from: D,
+) -> Result<T, D::Error> {
+    struct ObjectVisitor<T>(PhantomData<T>);
+
+    impl<'de, T: Deserialize<'de>> Visitor<'de> for ObjectVisitor<T> {
+        type Value = T;
+
+        fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+            f.write_str("a map")
+        }
+
+        fn visit_map<A: MapAccess<'de>>(self, fields: A) -> Result<T, A::Error> {
+            T::deserialize(MapAccessDeserializer::new(fields))
+        }
+    }
+
+    from.deserialize_map(ObjectVisitor(PhantomData))
 }

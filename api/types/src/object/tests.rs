@@ -98,6 +98,8 @@ fn a_list_is_not_read_as_an_object() {
         let document = format!(r#"{{{head}, "metadata": {{"name": "a"}}, "spec": {spec}}}"#);
         check(&document, &format!("Workspace a: field `{field}"));
     }
+    let document = r#"{"apiVersion": "v1", "kind": "Workspace", "metadata": ["a"]}"#;
+    check(document, "document: field `metadata`: expected fields");
 }
 
 #[test]
