@@ -33,8 +33,8 @@ pub fn should_accept(
 }
 
 /// Whether another gateway of this cluster might do better: some cluster could serve the port, or
-/// a backend of its route, but this gateway has a tunnel to none of them. Or only this cluster
-/// could, and this gateway reaches none of its endpoints. `unreachable` lists the peers that have
+/// a backend of its route, but this gateway has a tunnel to none of them. Or this cluster has
+/// the port, and this gateway reaches no endpoint at all. `unreachable` lists the peers that have
 /// failed without `health` knowing it yet.
 pub fn is_cut_off(
     snapshot: &Snapshot,
@@ -56,16 +56,22 @@ pub fn is_cut_off(
     let rules = rules.filter(|rule| !rule.udp && rule.port.is_none_or(|it| it == port));
     let backends = rules.flat_map(|rule| &rule.backends).filter(|it| it.weight > 0);
     let backends = backends.map(|it| (&it.service, it.port.unwrap_or(port), true));
-    // A service with a route needs no endpoints of its own.
+    // The endpoints of a service with a route do not make up for its backends.
     let is_unrouted = backends.clone().next().is_none();
-    backends.chain([(service, port, is_unrouted)]).any(|(backend, port, needs_endpoints)| {
-        let Some(entry) = snapshot.services.get(backend) else { return false };
+    let (mut is_served, mut is_local) = (false, false);
+    for (backend, port, gets_calls) in backends.chain([(service, port, is_unrouted)]) {
+        let Some(entry) = snapshot.services.get(backend) else { continue };
         let mut live = live_clusters(snapshot, table, health, (entry, port), now).peekable();
-        match live.peek() {
-            Some(_) => !live.any(is_reachable),
-            None => needs_endpoints && entry.clusters.contains_key(&table.cluster),
+        let is_live = live.peek().is_some();
+        if is_live && !live.any(is_reachable) {
+            return true;
         }
-    })
+        is_served |= gets_calls && is_live;
+        is_local |=
+            gets_calls && entry.clusters.get(&table.cluster).is_some_and(|it| it.contains(&port));
+    }
+    // One failed backend is no reason: every gateway would report it for every connection.
+    is_local && !is_served
 }
 
 /// The clusters that may serve the port, and are not known to lack a healthy endpoint.

@@ -39,11 +39,13 @@ fn a_gateway_is_cut_off_if_it_reaches_no_cluster_that_could_serve() {
 fn a_gateway_is_cut_off_if_it_reaches_no_endpoint_of_its_own_cluster() {
     let (local, down) =
         ("service b/web ports=80/http clusters=east", "endpoint b/web 10.0.0.1 80=80 unhealthy");
-    let cases: [(&[&str], bool); 4] = [
+    let cases: [(&[&str], bool); 6] = [
         (&[local, "endpoint b/web 10.0.0.1 80=80 healthy"], false),
         (&[local, down], true),
         (&["service b/web ports=80/http clusters=east,west", down], false),
         (&[local, down, "route b/web http to=b/next*1"], false),
+        (&["service b/next ports=80/http clusters=east", "route b/web http to=b/next*1"], true),
+        (&[local, down, "route b/web http to=b/next*99,b/web*1"], false),
     ];
     for (lines, expected) in cases {
         assert_eq!(check(lines, &[]), expected, "{lines:?}");
