@@ -60,8 +60,6 @@ use flows::InboundStream;
 pub(crate) use command::{WorkerCommand, WorkerGroup, WorkerOptions, WorkerStartError, start};
 pub(crate) use inspect::{WorkerDump, to_json};
 
-const GATEWAY: Role = Role::Gateway;
-
 pub(crate) struct Worker {
     pub(crate) shared: Rc<WorkerState>,
     pub(crate) http: Rc<HttpContext>,
@@ -349,7 +347,7 @@ fn callback<T>(worker: &Weak<Worker>, method: fn(&Rc<Worker>, T)) -> impl Fn(T) 
 fn tunnel_tls(identity: &Identity) -> TunnelTls {
     let client_auth = identity::ClientAuth::Required(ExpectedPeer::TunnelClient);
     TunnelTls {
-        client: Arc::new(identity.client_config(ExpectedPeer::Role(GATEWAY), &[])),
+        client: Arc::new(identity.client_config(ExpectedPeer::Role(Role::Gateway), &[])),
         server: Arc::new(identity.server_config(client_auth, &[])),
     }
 }

@@ -153,10 +153,13 @@ class Federation:
         self.control_plane = stack.enter_context(running(command, directory / "bridge.log"))
         wait_for("the control plane", lambda: self.rialto("status"))
 
-    def rialto(self, *arguments: str) -> str:
+    def client_command(self, *arguments: str) -> list[str]:
         server = ["--server", f"http://{self.host}:7601"]
         token = ["--token-file", str(self.directory / "admin.token")]
-        return output_of([self.binary, *arguments, *server, *token])
+        return [self.binary, *arguments, *server, *token]
+
+    def rialto(self, *arguments: str) -> str:
+        return output_of(self.client_command(*arguments))
 
     def add_node(self) -> str:
         """Starts a second control plane node, and returns its URL. Gateways stay at the first."""

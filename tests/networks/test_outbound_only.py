@@ -5,19 +5,22 @@ import os
 import subprocess
 import time
 from collections.abc import Iterator
+from contextlib import closing
 from dataclasses import dataclass
+from http.client import HTTPConnection
 from itertools import permutations
 from pathlib import Path
 
 import pytest
 
 from harness.federation import GATEWAY, NAMESPACE, Federation, kill, reference, resource, write
-from harness.processes import running, wait_for
+from harness.processes import PATIENCE_SECONDS, running, wait_for
 from networks.sites import HUB, PORT, Namespace, Site, behind_nat, behind_proxy, internet
 
 OUTBOUND_ONLY = {"listen": "0.0.0.0:9443", "outboundOnly": True}
 PUBLIC = {"listen": f"{HUB}:{PORT}"}
 RESUME_SECONDS_MAX = 2
+BEHIND_EDGE = ["left", "right", "proxied"]
 
 
 @dataclass
@@ -34,10 +37,12 @@ class Sites:
         self.federation.apply([resource("Cluster", "hub", spec) | {"metadata": {"name": "hub"}}])
 
     def check(self) -> str:
-        try:
-            return self.federation.rialto("check")
-        except RuntimeError as failed:
-            return str(failed)
+        """The whole output, also if the check fails."""
+        command = self.federation.client_command("check")
+        return subprocess.run(command, stdout=subprocess.PIPE, encoding="utf-8").stdout
+
+    def call_edge(self, address: str) -> list[str]:
+        return [self.hub.curl(f"http://{address}/{it}").split()[0] for it in BEHIND_EDGE]
 
     def wait_until_connected(self) -> None:
         for caller, server in permutations([self.hub, self.left, self.right, self.proxied], 2):
@@ -64,6 +69,24 @@ def sites(started: Sites) -> Sites:
     started.set_relay(True)
     started.wait_until_connected()
     return started
+
+
+@pytest.fixture
+def edge(sites: Sites) -> Iterator[str]:
+    """The address of an edge in the hub."""
+    paths = {f"/{it}": it for it in BEHIND_EDGE} | {"/download": "left"}
+    rules = [
+        {"matches": [{"path": {"value": path}}], "backendRefs": [reference(to) | {"port": 8080}]}
+        for path, to in paths.items()
+    ]
+    route = resource("HTTPRoute", "sites", {"parentRefs": [{"name": GATEWAY}], "rules": rules})
+    hub = sites.hub.cluster
+    sites.federation.start_edge(hub, [{"name": "web", "port": 8000, "protocol": "HTTP"}], [route])
+    address = f"{hub.host}:8000"
+    wait_for("calls through the edge", lambda: sites.call_edge(address) == BEHIND_EDGE)
+    yield address
+    kill(hub.edge_pid)
+    hub.edge_pid = 0
 
 
 def test_every_worker_reaches_every_site(sites: Sites) -> None:
@@ -118,41 +141,29 @@ def test_without_a_relay_only_direct_paths_work_and_check_says_so(sites: Sites) 
     wait_for("the fix in `check`", lambda: "`spec.relay: true`" in sites.check())
 
 
-def test_an_edge_of_the_relay_reaches_the_sites_through_its_own_gateway(sites: Sites) -> None:
-    servers = [sites.left, sites.right, sites.proxied]
-    rules = [
-        {
-            "matches": [{"path": {"value": f"/{it.name}"}}],
-            "backendRefs": [reference(it.name) | {"port": 8080}],
-        }
-        for it in servers
-    ]
-    route = resource("HTTPRoute", "sites", {"parentRefs": [{"name": GATEWAY}], "rules": rules})
-    hub = sites.hub.cluster
-    sites.federation.start_edge(hub, [{"name": "web", "port": 8000, "protocol": "HTTP"}], [route])
+def test_an_edge_of_the_relay_reaches_the_sites_through_its_own_gateway(
+    sites: Sites, edge: str
+) -> None:
+    only = {"targetRefs": [reference("left")], "only": ["left"]}
+    policy = [resource("FailoverPolicy", "left", only)]
+    sites.federation.apply(policy)
+    assert sites.call_edge(edge) == BEHIND_EDGE, "the edge's own cluster crosses no boundary"
+    sites.federation.delete(policy)
+    sites.hub.start(4, PUBLIC)
+    wait_for("calls after the restart", lambda: sites.call_edge(edge) == BEHIND_EDGE)
+    warning = "let the edge dial them"
+    wait_for("a check without the warning", lambda: warning not in sites.check())
+    sites.set_relay(False)
+    wait_for("the refusals", lambda: sites.call_edge(edge) == ["RIA2003"] * 3)
+    wait_for("the warning", lambda: warning in sites.check())
 
-    def calls() -> list[str]:
-        urls = (f"http://{hub.host}:8000/{it.name}" for it in servers)
-        return [sites.hub.curl(url).split()[0] for url in urls]
 
-    def wait_until_served() -> None:
-        wait_for("calls through the edge", lambda: calls() == [it.name for it in servers])
-
-    warning = "edge edge of hub is connected to no gateway of"
-    try:
-        wait_until_served()
-        only = {"targetRefs": [reference("left")], "only": ["left"]}
-        sites.federation.apply([resource("FailoverPolicy", "left", only)])
-        assert calls()[0] == "left", "a call that begins in the relay crosses no boundary there"
-        sites.federation.delete([resource("FailoverPolicy", "left", only)])
-        sites.hub.start(4, PUBLIC)
-        wait_until_served()
-        wait_for("a check without the warning", lambda: warning not in sites.check())
-        sites.set_relay(False)
-        wait_for("the refusals", lambda: calls() == ["RIA2003"] * 3)
-        wait_for("the warning", lambda: warning in sites.check())
-    finally:
-        kill(hub.edge_pid)
+def test_an_edges_download_outlives_another_clusters_new_ca(sites: Sites, edge: str) -> None:
+    with closing(HTTPConnection(edge, timeout=PATIENCE_SECONDS)) as client:
+        client.request("GET", "/download")
+        response = client.getresponse()
+        sites.federation.rialto("rotate", "cluster-ca", "right", "--yes")
+        assert response.read() == (sites.left.home / "download").read_bytes()
 
 
 def test_a_direct_path_replaces_the_relay(sites: Sites) -> None:

@@ -17,7 +17,7 @@ use rialto_wire::identity::{self, ExpectedPeer};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 
-use super::{GATEWAY, Worker, WorkerCommand, shortages};
+use super::{Worker, WorkerCommand, shortages};
 use crate::metrics::{PeerLabel, PeerStats};
 use crate::shared::Tables;
 use crate::{ingress, limits, traffic};
@@ -255,7 +255,7 @@ impl Worker {
             // An old connection may outlive its certificate, so only the issuing CA is checked.
             let Ok(validity) = identity::peer::validity(certificates) else { return true };
             let now = validity.verification_time(identity::now(), Duration::MAX);
-            let expected = ExpectedPeer::Role(GATEWAY);
+            let expected = ExpectedPeer::TunnelClient;
             let refuses =
                 |bundle| identity::peer::verify(certificates, bundle, &expected, now).is_err();
             refuses(&bundle) && refuses(rotated)

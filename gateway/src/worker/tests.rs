@@ -687,7 +687,7 @@ impl World {
         let clusters: Vec<&'static str> = self.issuers.keys().copied().collect();
         for cluster in clusters {
             let gateway =
-                self.start_gateway(cluster, LocalComponent::new(GATEWAY, instance()), None);
+                self.start_gateway(cluster, LocalComponent::new(Role::Gateway, instance()), None);
             self.gateways.insert(cluster, gateway);
         }
         self.apply();
