@@ -225,8 +225,8 @@ fn isolated_edges(
         let names = (!missing.is_empty()).then(|| abbreviate(&missing, limits::CHECK_NAMES_MAX))?;
         let text = format!("edge {id} of {cluster} is connected to no gateway of {names}");
         let fix = "if those gateways are running, let the edge dial them as its cluster's gateways \
-             do; behind a proxy, it needs RIALTO_PROXY; to reach an outbound-only site, set \
-             `spec.relay: true` in the edge's cluster or another one";
+             do; behind a proxy, it needs RIALTO_PROXY; for an outbound-only site, it must reach \
+             an upgraded gateway of a cluster with `spec.relay: true`, which may be its own";
         let finding = CheckOutcome::new(BETWEEN, Level::Warning, text);
         Some(finding.with_subject(format!("edge {cluster}/{id}")).with_fix(fix))
     });

@@ -1,4 +1,5 @@
 //! Connects two gateways that have no direct connection through a gateway of a third cluster.
+//! An edge may also use a gateway of its own.
 //!
 //! ```text
 //!  source ── stream: RelayHeader ──> relay ── stream: RELAYED_HEADER ──> target
