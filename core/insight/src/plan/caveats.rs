@@ -205,8 +205,8 @@ pub(super) fn reporting_gap() -> Caveat {
 /// Which calls a relay carries depends on connections that the prediction does not model.
 pub(super) fn lost_relay(cluster: &ClusterName) -> Caveat {
     let text = format!(
-        "Calls that {cluster} relays for other clusters or edges are not predicted; they fail unless \
-         another relay takes over. `rialto check` lists the relayed pairs."
+        "Calls that {cluster} relays for other clusters or edges are not predicted; they fail \
+         unless another relay takes over. `rialto check` lists the relayed pairs."
     );
     Caveat { kind: CaveatKind::Incomplete, services: Vec::new(), text }
 }
