@@ -151,11 +151,13 @@ end_load() {
   wait "${readers[@]}"
   lost=0
   for name in http tcp grpc udp; do
-    read -r good failed reasons < <(tail -1 "$work/load-$name" | python3 -c '
+    read -r good failed details < <(tail -1 "$work/load-$name" | python3 -c '
 import json, sys
 told = json.load(sys.stdin)
-print(told["good"], sum(told["failed"].values()), told["failed"] or "", told["reasons"] or "")')
-    step "$name: $good good, $failed failed $reasons"
+gap, ago = told["longest_gap_ms"] / 1000, told["seconds"] - told["longest_gap_began_ms"] / 1000
+print(told["good"], sum(told["failed"].values()), f"longest gap {gap:.1f} s, {ago:.0f} s ago",
+      told["failed"] or "", told["reasons"] or "")')
+    step "$name: $good good, $failed failed; $details"
     [ "$good" -gt 0 ]
     lost=$((lost + failed))
   done
