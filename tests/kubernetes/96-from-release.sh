@@ -33,7 +33,7 @@ else
   done
   until_has "is finished" r upgrade finish
   step "both charts were upgraded from 508d764, and the control plane has one node still"
-  # That release's gateways stop after 5 s, before the EndpointSlices of many imports have changed.
+  # That release's pods stop after 5 s; with many imports, lookups and calls reach them for longer.
   end_writes
   end_load
   step "$lost calls failed while the pods of 508d764 stopped"
