@@ -17,9 +17,12 @@ BENCH_TOOLS := --manifest-path bench/tools/Cargo.toml
 
 # nextest runs the tests of all packages in parallel; without it, cargo runs one package at a time.
 TEST_RUNNER := $(if $(shell command -v cargo-nextest),nextest run,test)
+# A debug build of the demo fills two cores, so its longer tests run in `make test-demo`.
+DEMO_TESTS := $(addprefix federation::,demo::the_demo_scenario load_balancing:: rate_limits:: \
+  rollout:: top:: traces:: traffic_policy::)
 # Ignored tests are reported as skipped. The alerts' test runs if promtool is installed.
-TEST_OPTIONS := $(if $(shell command -v promtool),\
-  -- --include-ignored --skip released:: --skip ::throughput_)
+TEST_OPTIONS := -- $(addprefix --skip ,$(DEMO_TESTS)) $(if $(shell command -v promtool),\
+  --include-ignored --skip released:: --skip ::throughput_)
 
 # For `make test-kubernetes`.
 export KUBEBOX EAST WEST BRIDGE IMAGE KEEP METRICS_SERVER
@@ -49,7 +52,7 @@ UI_SOURCES := api/openapi.json ui/index.html ui/vite.config.ts \
 
 .DEFAULT_GOAL := help
 .PHONY: help demo test test-all test-kubernetes test-gitops conformance conformance-mcs \
-  test-upgrade test-programs test-telemetry \
+  test-demo test-upgrade test-programs test-telemetry \
   test-clients test-clients-fast test-networks test-registries test-stateful \
   test-manual test-manual-kubernetes setup-registries \
   test-without-binary test-with-binary build-tests test-page-alone test-page-demo \
@@ -76,7 +79,7 @@ test-without-binary: setup-test setup-python page
 	@if $(has_node); then $(MAKE) --no-print-directory test-page-alone; fi
 
 test-with-binary: setup-test setup-python page
-	@page=; if $(has_node); then page="test-page-demo test-sso-debug"; \
+	@page=; if $(has_node); then page=test-sso-debug; \
 	else echo "skipped: the tests of the web UI and single sign-on: $(node_missing)" >&2; fi; \
 	$(MAKE) --no-print-directory --keep-going test-rust test-clients-fast test-release $$page
 
@@ -93,6 +96,11 @@ test-clients-fast: setup-python
 # Every `test-*` target with a help text is one of its suites.
 test-all: $(BUILD_UNLESS_GIVEN) ## run every suite outside the gate, or resume; print a table of results
 	@PYTHONPATH=tests python3 -B -m runner --binary $(RIALTO) --results $(TARGET)/tests/results $(ARGS)
+
+test-demo: setup-test ui $(BUILD_UNLESS_GIVEN) ## test the demo's scenario, traffic policies, rollouts and the web UI on a running demo
+	RIALTO_UNDER_TEST=$(abspath $(RIALTO)) $(CARGO) test $(WORKSPACE) --test it -- \
+	  --test-threads 1 $(DEMO_TESTS)
+	$(MAKE) --no-print-directory test-page-demo DEMO_RIALTO=$(abspath $(RIALTO))
 
 test-throughput: setup-test ## test large downloads, a lossy link and UDP at 20 Mbit/s; needs idle cores
 	$(UNDER_TEST) $(CARGO) test $(WORKSPACE) --test it -- --ignored ::throughput_
@@ -181,9 +189,10 @@ test-page-alone:
 	$(NPM) test
 	$(NPM) run e2e:alone
 
+test-page-demo: DEMO_RIALTO := $(DEBUG_RIALTO)
 test-page-demo:
-	RIALTO_BIN=$(DEBUG_RIALTO) $(NPM) run e2e:federation
-	RIALTO_BIN=$(DEBUG_RIALTO) $(NPM) run e2e:service-owner
+	RIALTO_BIN=$(DEMO_RIALTO) $(NPM) run e2e:federation
+	RIALTO_BIN=$(DEMO_RIALTO) $(NPM) run e2e:service-owner
 
 bench-page: ui ## benchmark the web UI with 50 simulated clusters and 2,000 services
 	$(CARGO) bench $(WORKSPACE) --bench page -- --measure 20
