@@ -14,7 +14,7 @@ def pytest_report_header() -> str:
     return f"RIALTO={os.environ['RIALTO']} SEED={SEED}"
 
 
-@pytest.fixture(scope="session", params=[case("calm"), case("rough", slow=True)])
+@pytest.fixture(scope="package", params=[case("calm"), case("rough", slow=True)])
 def testbed(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[Testbed]:
