@@ -54,7 +54,7 @@ UI_SOURCES := api/openapi.json ui/index.html ui/vite.config.ts \
 .PHONY: help demo test test-all test-kubernetes test-gitops conformance conformance-mcs \
   test-demo test-upgrade test-programs test-telemetry \
   test-clients test-clients-fast test-networks test-registries test-stateful \
-  test-manual test-manual-kubernetes setup-registries \
+  test-manual test-manual-demo test-manual-kubernetes setup-registries \
   test-without-binary test-with-binary build-tests test-page-alone test-page-demo \
   test-model test-soak simulate test-api test-sso test-sso-debug \
   test-throughput test-overload test-rust test-page bench bench-page bench-access bench-budget bench-tap \
@@ -140,6 +140,9 @@ test-stateful: setup-test setup-python $(BUILD_UNLESS_GIVEN) ## test Kafka and R
 test-manual: setup-test setup-python setup-registries $(BUILD_UNLESS_GIVEN) ## follow the Linux quick start and the task pages for machines; needs root and micromamba
 	@$(VENV)/bin/pip install --quiet --disable-pip-version-check $(ENVOY)
 	RIALTO=$(RIALTO) $(RUN_SUITE) manual $(ARGS)
+
+test-manual-demo: setup-test setup-python $(BUILD_UNLESS_GIVEN) ## follow the task pages that a demo can run
+	RIALTO=$(RIALTO) $(RUN_SUITE) examples $(ARGS)
 
 test-manual-kubernetes: setup-dist setup-python $(BUILD_UNLESS_GIVEN) ## follow the Kubernetes quick start and its task pages; needs root, micromamba and Go
 	[ -x $(TRAEFIK_PREFIX)/bin/traefik ] || micromamba create -y -q -p $(TRAEFIK_PREFIX) -c conda-forge traefik=3.7.1

@@ -7,6 +7,7 @@
 #   run.sh stateful [PYTEST ARGUMENT...]  Kafka and Redis Cluster in such a site
 #   run.sh fast [PYTEST ARGUMENT...]      the gate's part of these, and manual/, model/ and runner/
 #   run.sh manual [PYTEST ARGUMENT...]    the manual's pages for Linux machines
+#   run.sh examples [PYTEST ARGUMENT...]  the manual's examples on a demo
 #   run.sh model [ARGUMENT...]            see model/__main__.py
 #   run.sh soak [ARGUMENT...]             see soak.py
 set -euo pipefail
@@ -32,7 +33,7 @@ download_libraries() {
   fi
 }
 
-if [ "$suite" != model ] && [ "$suite" != manual ] && command -v go >/dev/null; then
+if [[ ! "$suite" =~ ^(model|manual|examples)$ ]] && command -v go >/dev/null; then
   go build -C programs/go -buildvcs=false -o "$PROGRAMS/go" .
 fi
 if [ "$suite" = soak ]; then
@@ -50,6 +51,8 @@ elif [ "$suite" = networks ]; then
   set -- -o testpaths=networks -rP "$@"
 elif [ "$suite" = manual ]; then
   set -- manual/test_machines.py "$@"
+elif [ "$suite" = examples ]; then
+  set -- manual/test_examples.py "$@"
 elif [ "$suite" = stateful ]; then
   download_libraries kafka
   export KAFKA_LIBRARIES="$libraries"

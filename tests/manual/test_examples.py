@@ -41,6 +41,7 @@ def run(demo: Demo, directory: Path, example: Example, revisions: dict[str, str]
         time.sleep(0.2)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.stem)
 def test_examples_work_on_the_demo(demo: Demo, page: Path, tmp_path: Path) -> None:
     before = demo.resources()

@@ -15,6 +15,8 @@ from harness.programs import installed
 from networks.fleet import call, check, metric, services, wait_for_response, web_server
 from networks.sites import Namespace, Site
 
+pytestmark = pytest.mark.slow
+
 NAME_SERVER, AGENT = "127.90.0.53", "https://127.0.0.1:9907"
 TOKEN = "a-token-of-the-tests"
 

@@ -16,6 +16,8 @@ from harness.federation import NAMESPACE, Federation, reference, resource
 from harness.processes import output_of, wait_for
 from networks.sites import Namespace, Site, internet
 
+pytestmark = pytest.mark.slow
+
 REQUESTED = {"mode": "Requested", "idleTimeout": "5s"}
 
 
@@ -81,7 +83,6 @@ def test_the_first_lookup_imports_a_service_and_the_first_call_opens_its_tunnel(
     assert estate.first_call("films") == "films"
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("protocol", ["tcp", "http"])
 def test_an_unused_import_expires_but_not_one_with_an_idle_connection(
     estate: Estate, protocol: str
@@ -104,7 +105,6 @@ def test_an_unused_import_expires_but_not_one_with_an_idle_connection(
     assert estate.first_call("films") == "films"
 
 
-@pytest.mark.slow
 def test_without_the_control_plane_imports_work_and_a_first_lookup_fails(estate: Estate) -> None:
     assert estate.first_call("books") == "books"
     estate.federation.control_plane.send_signal(signal.SIGSTOP)
@@ -116,7 +116,6 @@ def test_without_the_control_plane_imports_work_and_a_first_lookup_fails(estate:
     assert wait_for("the import", lambda: estate.first_call("films")) == "films"
 
 
-@pytest.mark.slow
 def test_check_reports_a_tunnel_that_is_needed_and_cannot_be_opened(estate: Estate) -> None:
     rule = f"ip daddr {estate.books.cluster.host} th dport 7443 drop"
     table = f"table ip cut {{ chain in {{ type filter hook input priority 0; {rule}; }}; }}"

@@ -20,6 +20,8 @@ from harness.processes import Command, output_of, running, wait_for
 from harness.programs import installed, python
 from networks.sites import HUB, PORT, Namespace, Site, behind_nat, internet
 
+pytestmark = pytest.mark.slow
+
 DOMAIN = f"{NAMESPACE}.svc.clusterset.local"
 ADDRESSES = ["10.0.0.10", "10.0.0.11", "10.0.0.12"]
 # Where an endpoint returns after its restart.
@@ -198,7 +200,6 @@ def test_a_service_without_failover_fails_instead(sites: Sites) -> None:
     assert "callers in apps always use data" in sites.explain_when_served("ledger")
 
 
-@pytest.mark.slow
 def test_a_redis_cluster_client_follows_moved(sites: Sites, tmp_path: Path) -> None:
     server, cli = installed("redis-server", "redis-server"), installed("redis-cli", "redis-tools")
     in_data = sites.data.network.command
@@ -283,7 +284,6 @@ class Broker:
         self.stack.callback(self.process.kill)
 
 
-@pytest.mark.slow
 def test_kafka_loses_no_acknowledged_message_when_a_broker_restarts(
     sites: Sites, tmp_path: Path
 ) -> None:

@@ -13,6 +13,8 @@ from harness.federation import Federation
 from harness.processes import wait_for
 from networks.sites import internet
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def federation(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Federation]:
