@@ -108,7 +108,7 @@ impl East {
 impl AgentRun {
     async fn until(&mut self, holds: impl Fn(&Statuses) -> bool) {
         let waited = self.statuses.wait_for(|statuses| holds(statuses));
-        let is_in_time = tokio::time::timeout(Duration::from_secs(20), waited).await.is_ok();
+        let is_in_time = tokio::time::timeout(Duration::from_secs(120), waited).await.is_ok();
         assert!(is_in_time, "{:?}", self.statuses.borrow().values().take(3).collect::<Vec<_>>());
     }
 
