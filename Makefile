@@ -17,9 +17,9 @@ BENCH_TOOLS := --manifest-path bench/tools/Cargo.toml
 
 # nextest runs the tests of all packages in parallel; without it, cargo runs one package at a time.
 TEST_RUNNER := $(if $(shell command -v cargo-nextest),nextest run,test)
-# A debug build of the demo fills two cores, so its longer tests run in `make test-demo`.
-DEMO_TESTS := $(addprefix federation::,demo::the_demo_scenario load_balancing:: rate_limits:: \
-  rollout:: top:: traces:: traffic_policy::)
+# A debug build of the demo fills two cores, so the tests on a whole demo run in `make test-demo`.
+DEMO_TESTS := $(addprefix federation::,demo::the_demo_scenario demo_tour:: edge:: \
+  load_balancing:: rate_limits:: rollout:: top:: traces:: traffic_policy::)
 # Ignored tests are reported as skipped. The alerts' test runs if promtool is installed.
 TEST_OPTIONS := -- $(addprefix --skip ,$(DEMO_TESTS)) $(if $(shell command -v promtool),\
   --include-ignored --skip released:: --skip ::throughput_)
@@ -97,7 +97,7 @@ test-clients-fast: setup-python
 test-all: $(BUILD_UNLESS_GIVEN) ## run every suite outside the gate, or resume; print a table of results
 	@PYTHONPATH=tests python3 -B -m runner --binary $(RIALTO) --results $(TARGET)/tests/results $(ARGS)
 
-test-demo: setup-test ui $(BUILD_UNLESS_GIVEN) ## test the demo's scenario, traffic policies, rollouts and the web UI on a running demo
+test-demo: setup-test ui $(BUILD_UNLESS_GIVEN) ## test the scenario, edges, traffic policies, rollouts and the web UI on a running demo
 	RIALTO_UNDER_TEST=$(abspath $(RIALTO)) $(CARGO) test $(WORKSPACE) --test it -- \
 	  --test-threads 1 $(DEMO_TESTS)
 	$(MAKE) --no-print-directory test-page-demo DEMO_RIALTO=$(abspath $(RIALTO))
