@@ -109,7 +109,14 @@ impl Client {
 
     /// Each of three endpoints gets its share, with a tolerance for randomness.
     fn calls_are_even(&self) -> anyhow::Result<()> {
-        let report = self.calls("300")?;
+        let mut report = Value::Null;
+        // At the end of a failback so few calls are diverted that a small sample can miss them.
+        let settled = wait_until("one cluster serves all calls", || {
+            report = self.calls("300")?;
+            let clusters = report["clusters"].as_object().map(serde_json::Map::len);
+            Ok(clusters == Some(1) || report["failed"] != json!({}))
+        });
+        settled.with_context(|| report.to_string())?;
         let shares = report["instances"].as_object().context("endpoints")?.values();
         let shares: Vec<_> = shares.filter_map(Value::as_u64).collect();
         let even = shares.len() == 3 && shares.iter().all(|share| (60..=140).contains(share));
