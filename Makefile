@@ -17,7 +17,7 @@ BENCH_TOOLS := --manifest-path bench/tools/Cargo.toml
 
 # nextest runs the tests of all packages in parallel; without it, cargo runs one package at a time.
 TEST_RUNNER := $(if $(shell command -v cargo-nextest),nextest run,test)
-# A debug build of the demo fills two cores, so the tests on a whole demo run in `make test-demo`.
+# A debug build of the demo fills two cores, so most tests on a whole demo run in `make test-demo`.
 DEMO_TESTS := $(addprefix federation::,demo::the_demo_scenario demo_tour:: edge:: \
   load_balancing:: rate_limits:: rollout:: top:: traces:: traffic_policy::)
 # Ignored tests are reported as skipped. The alerts' test runs if promtool is installed.
