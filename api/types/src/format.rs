@@ -42,8 +42,10 @@ impl Format {
     /// Policies and Guardrails for services that are not exported; outside clients as a class of
     /// callers; budgets of workspaces; exports that deny direct calls.
     pub const NINTH: Self = Self(9);
+    /// Tunnels that are silent while idle; health summaries as changes; reports of CPU starvation.
+    pub const TENTH: Self = Self(10);
     /// What this release reads and writes.
-    pub const CURRENT: Self = Self::NINTH;
+    pub const CURRENT: Self = Self::TENTH;
 
     /// Parses a stored format number; `None` if a newer release wrote it.
     pub fn from_stored(number: u8) -> Option<Self> {
