@@ -209,14 +209,14 @@ fn a_new_admin_token_replaces_the_first() {
 
 #[test]
 fn a_newer_format_is_rejected_with_a_clear_error() {
-    let error = codec::decode(&[10, b'{', b'}']).expect_err("format 10 does not exist");
+    let error = codec::decode(&[11, b'{', b'}']).expect_err("format 11 does not exist");
     assert_eq!(
         error.to_string(),
-        "a state of format 10, but this node reads up to format 9; run the release that wrote it, \
-         or a newer one"
+        "a state of format 11, but this node reads up to format 10; run the release that wrote \
+         it, or a newer one"
     );
-    let error = Command::decode(&[10]).expect_err("format 10 does not exist");
-    assert!(error.to_string().starts_with("a command of format 10"), "{error}");
+    let error = Command::decode(&[11]).expect_err("format 11 does not exist");
+    assert!(error.to_string().starts_with("a command of format 11"), "{error}");
     assert!(matches!(codec::decode(&[]), Err(codec::StateDecodeError::Empty)));
 }
 
