@@ -15,9 +15,10 @@ fn stdout(arguments: &[&str]) -> String {
     String::from_utf8(output.stdout).expect("text")
 }
 
+/// A test of `rialto-rest` writes this file.
 #[test]
 fn openapi() {
-    expect_file!["../../api/openapi.json"].assert_eq(&stdout(&["generate", "openapi"]));
+    assert!(stdout(&["generate", "openapi"]) == include_str!("../../api/openapi.json"));
 }
 
 #[test]

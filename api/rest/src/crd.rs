@@ -18,7 +18,7 @@ use structural::to_structural;
 const KEEP_UNKNOWN_FIELDS: &str = "x-kubernetes-preserve-unknown-fields";
 
 /// One definition for each kind that a cluster can state, except Gateway API's routes.
-pub fn definitions() -> Vec<Value> {
+fn definitions() -> Vec<Value> {
     let is_own = |kind: &Kind| kind.category() != Category::Route;
     STATED_KINDS.into_iter().filter(is_own).map(definition).collect()
 }

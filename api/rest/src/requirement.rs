@@ -3,7 +3,6 @@
 
 use rialto_types::object::{Permission, RoleKind};
 use rialto_types::rbac::Verb;
-use serde_json::{Value, json};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Requirement {
@@ -31,22 +30,5 @@ pub(crate) enum Extent {
 impl Extent {
     pub(crate) fn needs(self, verb: Verb, kind: impl Into<RoleKind>) -> Requirement {
         Requirement::Permission(Permission::new(verb, kind), self)
-    }
-}
-
-impl Requirement {
-    /// The value of `x-rialto-permission`; `None` if the route needs no permission.
-    pub(crate) fn to_openapi(self) -> Option<Value> {
-        if self == Requirement::EachChange {
-            return Some(json!({ "verb": Verb::Write, "scope": "object" }));
-        }
-        let Requirement::Permission(Permission { verb, kind }, extent) = self else { return None };
-        let scope = match extent {
-            Extent::Federation => "federation",
-            Extent::Namespace => "namespace",
-            Extent::Cluster => "cluster",
-            Extent::Anywhere => "any",
-        };
-        Some(json!({ "verb": verb, "kind": kind, "scope": scope }))
     }
 }

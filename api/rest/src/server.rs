@@ -7,7 +7,7 @@
 //!
 //! Each group of handlers has a file, which also declares the trait that the control plane
 //! implements for it. Each route is declared once, together with its permission and its OpenAPI
-//! description (`rest/routes.rs`), so the router and the document cannot differ.
+//! description (`server/routes.rs`), and a test writes the document from these declarations.
 
 mod access;
 mod admin;
@@ -40,7 +40,7 @@ use std::sync::Arc;
 use axum::Router;
 use axum::extract::{FromRef, Request};
 use axum::http::HeaderValue;
-use axum::http::header::{CACHE_CONTROL, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS};
+use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS};
 use axum::middleware::{from_fn, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use rialto_types::error::{Code, Problem};
@@ -58,7 +58,6 @@ pub use response::{ApiError, ApiResult};
 pub use review::ReviewApi;
 pub use rollouts::RolloutApi;
 pub use rotation::RotationApi;
-pub use routes::openapi;
 pub use serve::serve;
 pub use session::{NewSession, SessionApi};
 pub use status::StatusApi;
@@ -69,6 +68,8 @@ pub use traffic::{ActionWrites, TrafficApi};
 pub use views::{LiveEvent, RenderedView, Topic, ViewApi};
 pub use watch::WatchBatch;
 pub use web_ui::{UnpackError, WebUi};
+
+pub use crate::openapi::OPENAPI;
 
 /// The control plane's side of the API. Each handler extracts the backend that it needs.
 #[derive(Debug, Clone, FromRef)]
@@ -120,7 +121,7 @@ pub fn router(backends: Backends, ui: WebUi) -> Router {
     let external = backends.oidc.methods().oidc;
     let external = external.and_then(|it| reverse_proxy::ExternalUrl::parse(&it.external_url));
     let api = api
-        .route("/api/openapi.json", axum::routing::get(async || axum::Json(openapi())))
+        .route("/api/openapi.json", axum::routing::get(openapi))
         .fallback(move |request: Request| {
             let ui = ui.clone();
             async move { ui.serve(&request) }
@@ -140,6 +141,10 @@ fn security_headers(mut response: Response) -> Response {
     headers.insert(REFERRER_POLICY, HeaderValue::from_static("no-referrer"));
     headers.entry(CACHE_CONTROL).or_insert(HeaderValue::from_static("no-store"));
     response
+}
+
+async fn openapi() -> Response {
+    ([(CONTENT_TYPE, "application/json")], OPENAPI).into_response()
 }
 
 async fn unknown_method(request: Request) -> Response {

@@ -15,6 +15,7 @@ pub struct Text(pub String);
 #[schemars(inline, extend("pattern" = WINDOW))]
 pub struct ShortWindow(pub String);
 
+#[cfg(any(test, feature = "schemas"))]
 const WINDOW: &str = "^(([2-9]|[1-9][0-9]|[12][0-9]{2}|300)s|[1-5]m|[1-4]m[0-5]?[0-9]s\
                       |([2-9]|[1-9][0-9]|[12][0-9]{2})[0-9]{3}ms|300000ms)$";
 
@@ -23,6 +24,7 @@ const WINDOW: &str = "^(([2-9]|[1-9][0-9]|[12][0-9]{2}|300)s|[1-5]m|[1-4]m[0-5]?
 #[schemars(inline, extend("pattern" = LONG_WINDOW))]
 pub struct LongWindow(pub String);
 
+#[cfg(any(test, feature = "schemas"))]
 const LONG_WINDOW: &str = "^(([3-9][0-9]{2}|[1-9][0-9]{3,5})s|([5-9]|[1-9][0-9]{1,3})m\
                            |([1-9][0-9]?|[1-6][0-9]{2}|7[0-3][0-9]|74[0-4])h)$";
 

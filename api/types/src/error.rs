@@ -147,6 +147,7 @@ impl<'de> Deserialize<'de> for Code {
     }
 }
 
+#[cfg(any(test, feature = "schemas"))]
 impl JsonSchema for Code {
     fn schema_name() -> std::borrow::Cow<'static, str> {
         "Code".into()

@@ -40,6 +40,7 @@ const LABEL: &str =
     "1 to 63 lower-case letters, digits or dashes, with a letter or digit at both ends (RFC 1123)";
 
 /// The same rule as a JSON schema pattern.
+#[cfg(any(test, feature = "schemas"))]
 const LABEL_PATTERN: &str = "^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$";
 
 fn is_label(text: &str) -> bool {
@@ -345,6 +346,7 @@ impl FromStr for Role {
 
 const LOCAL_SUFFIX: &str = ".local";
 
+#[cfg(any(test, feature = "schemas"))]
 const SERVICE_PATTERN: &str =
     "^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?/[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$";
 

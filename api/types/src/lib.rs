@@ -16,6 +16,9 @@
 //! - [`map`]: a copy-on-write ordered map
 //! - [`duration`]: durations as text; [`text`]: decoding text files that users write
 
+#[cfg(not(any(test, feature = "schemas")))]
+extern crate rialto_no_schema as schemars;
+
 pub mod api;
 pub mod authorizer;
 pub mod backend_tls;

@@ -13,6 +13,9 @@ use crate::print::{self, OutputFormat, Printer, TextTable};
 mod bench;
 pub(crate) mod charts;
 
+/// A test of `rialto-rest` writes this file from the spec types.
+const CRDS: &str = include_str!("../../../deploy/helm/rialto/files/policy-crds.yaml");
+
 #[derive(Debug, clap::Subcommand)]
 pub enum Tool {
     /// Explain an error code and how to fix it
@@ -69,23 +72,14 @@ pub fn run(tool: &Tool, binary: &Binary) -> Result<(), CliError> {
         Tool::ExplainCode { code, output } => explain_code(code.as_deref(), &output.printer()),
         Tool::Completion { shell } => completion(*shell, (binary.commands)()),
         Tool::Generate(GenerateCommand::Charts { directory }) => charts::write(directory),
-        Tool::Generate(GenerateCommand::Crds) => print::text(&crds()?),
+        Tool::Generate(GenerateCommand::Crds) => print::text(CRDS),
         Tool::Generate(GenerateCommand::Openapi) => {
-            Printer::new(OutputFormat::Json).write(&print::json(&rialto_rest::server::openapi()))
+            Printer::new(OutputFormat::Json).write(rialto_rest::server::OPENAPI)
         }
         Tool::Generate(GenerateCommand::BenchState(arguments)) => Ok(bench::run(arguments)?),
         Tool::Generate(GenerateCommand::BenchNames(arguments)) => Ok(bench::names::run(arguments)?),
         Tool::Version { output } => version(binary, &output.printer()),
     }
-}
-
-fn crds() -> Result<String, CliError> {
-    let mut text = "# Written by `rialto generate crds`.\n".to_owned();
-    for definition in rialto_rest::crd::definitions() {
-        text.push_str("---\n");
-        text.push_str(&print::yaml(&definition)?);
-    }
-    Ok(text)
 }
 
 fn version(binary: &Binary, printer: &Printer) -> Result<(), CliError> {
@@ -144,6 +138,3 @@ fn explanation(code: Code) -> String {
         codes::hint_for(code)
     )
 }
-
-#[cfg(test)]
-mod tests;

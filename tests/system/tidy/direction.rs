@@ -35,10 +35,11 @@ const GATEWAY_PARTS: &[&str] = &[
 ];
 const APIS: &[&str] = &["api/wire", "api/rest", "api/files"];
 
-/// Each package's directory, the packages other than `api/types` that it may reach through normal
+/// Each package's directory, the packages above `api/types` that it may reach through normal
 /// dependencies, and the libraries that it must not reach. A library's name also covers all that
 /// begin with it and a hyphen.
 const PACKAGES: &[(&str, &[Names], Names)] = &[
+    ("api/no-schema", &[], WORLD),
     ("api/types", &[], WORLD),
     ("core/transport", &[], WORLD),
     ("core/routing", &[&["core/transport"]], WORLD),
@@ -131,7 +132,7 @@ fn packages_depend_downwards_only() {
         let package = package(dir);
         let reached = reached(&["-p", &package, "-e", "normal"]);
         assert!(reached.contains(&package), "`cargo tree` did not know `{package}`");
-        let allowed = allowed.concat().into_iter().chain(["api/types", dir]);
+        let allowed = allowed.concat().into_iter().chain(["api/no-schema", "api/types", dir]);
         let allowed: Vec<String> = allowed.map(self::package).collect();
         for name in reached.iter().filter(|name| !allowed.contains(name)) {
             if is_of(name, "rialto") || libraries.iter().any(|library| is_of(name, library)) {

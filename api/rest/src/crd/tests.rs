@@ -2,6 +2,18 @@ use serde_json::Map;
 
 use super::*;
 
+/// `UPDATE_EXPECT=1` rewrites the chart's file, which `rialto generate crds` prints.
+#[test]
+fn the_chart_has_the_generated_crds() {
+    let mut text = "# Written by `rialto generate crds`.\n".to_owned();
+    for definition in definitions() {
+        text.push_str("---\n");
+        text.push_str(&serde_saphyr::to_string(&definition).expect("JSON is valid YAML"));
+    }
+    expect_test::expect_file!["../../../../deploy/helm/rialto/files/policy-crds.yaml"]
+        .assert_eq(&text);
+}
+
 #[test]
 fn every_schema_is_structural_and_every_rule_is_inside_bounded_lists() {
     let all = definitions();

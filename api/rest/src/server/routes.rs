@@ -6,8 +6,6 @@ mod review;
 mod suggest;
 mod tap;
 
-use std::sync::LazyLock;
-
 use axum::Extension;
 use axum::handler::Handler;
 use axum::routing::{MethodFilter, MethodRouter, on};
@@ -40,7 +38,6 @@ use rialto_types::view::overview::{self, Overview};
 use rialto_types::view::service::{self, ServicePage};
 use rialto_types::view::services::{self, ServicesView};
 use rialto_types::view::topology::{self, Topology};
-use serde_json::Value;
 
 use super::live::LiveQuery;
 use super::query::{
@@ -50,7 +47,7 @@ use super::{
     SharedBackends, admin, live, objects, rollouts, rotation, session, status, tokens, traffic,
     views, watch,
 };
-use crate::openapi::{ApiOperation, BodySchema, OpenApiBuilder};
+use crate::openapi::{ApiOperation, BodySchema};
 use crate::requirement::Extent::{Anywhere, Cluster, Federation, Namespace};
 use crate::requirement::Requirement;
 
@@ -65,7 +62,7 @@ pub(super) struct Route {
 /// Routes under `/api/v1`, with their description.
 pub(super) struct ApiRoutes {
     pub(super) routes: Vec<Route>,
-    document: OpenApiBuilder,
+    operations: Vec<(ApiOperation, Requirement)>,
 }
 
 impl ApiRoutes {
@@ -78,18 +75,12 @@ impl ApiRoutes {
         let method = MethodFilter::try_from(operation.method.clone()).expect("a standard method");
         let path = operation.path.clone();
         self.routes.push(Route { path, requirement, handler: on(method, handler) });
-        self.document.add(operation, requirement);
+        self.operations.push((operation, requirement));
     }
 }
 
-/// The OpenAPI 3.1 document.
-pub fn openapi() -> Value {
-    static DOCUMENT: LazyLock<Value> = LazyLock::new(|| routes().document.into_value());
-    DOCUMENT.clone()
-}
-
 pub(super) fn routes() -> ApiRoutes {
-    let mut routes = ApiRoutes { routes: Vec::new(), document: OpenApiBuilder::new() };
+    let mut routes = ApiRoutes { routes: Vec::new(), operations: Vec::new() };
     for kind in Kind::ALL {
         kind_routes(&mut routes, kind);
     }
@@ -126,7 +117,6 @@ fn object_write_op(kind: Kind, method: Method, path: &str, id: &str) -> ApiOpera
 }
 
 fn kind_routes(routes: &mut ApiRoutes, kind: Kind) {
-    let object = routes.document.object_schema(kind);
     let plural = kind.plural();
     let all = format!("/api/v1/{plural}");
     let (collection, one) = if kind.is_namespaced() {
@@ -156,7 +146,7 @@ fn kind_routes(routes: &mut ApiRoutes, kind: Kind) {
         .summary(format!("Gets a {kind}, unless `If-None-Match` names its ETag."))
         .query::<GetQuery>()
         .without(refused)
-        .schema_response(200, object.clone())
+        .object_response(200, kind)
         .empty_response(304);
     routes.add(objects::get.layer(Extension(kind)), extent.needs(Read, kind), get);
     if kind.is_writable() {
@@ -164,7 +154,7 @@ fn kind_routes(routes: &mut ApiRoutes, kind: Kind) {
             format!("Creates or replaces a {kind}; supports `If-Match` and `If-None-Match: *`.");
         let put = object_write_op(kind, Method::PUT, &one, &format!("put{kind}"))
             .summary(what)
-            .body(BodySchema::Schema(object))
+            .body(BodySchema::Object(kind))
             .response::<WriteResponse>(200)
             .response::<WriteResponse>(201);
         routes.add(objects::put.layer(Extension(kind)), extent.needs(Write, kind), put);
@@ -200,13 +190,11 @@ fn action_routes(routes: &mut ApiRoutes) {
         .response::<ShiftResult>(201);
     routes.add(traffic::service_action, Namespace.needs(Operate, Kind::Service), operation);
     // The same handler serves this action, which has another request and response.
-    routes.document.add(
-        write_op(Method::POST, &format!("{service}:unshift"), "unshiftService")
-            .summary("Ends a shift, so that the service itself serves its calls again.")
-            .body(BodySchema::of::<UnshiftRequest>())
-            .response::<UnshiftResult>(200),
-        Namespace.needs(Operate, Kind::Service),
-    );
+    let operation = write_op(Method::POST, &format!("{service}:unshift"), "unshiftService")
+        .summary("Ends a shift, so that the service itself serves its calls again.")
+        .body(BodySchema::of::<UnshiftRequest>())
+        .response::<UnshiftResult>(200);
+    routes.operations.push((operation, Namespace.needs(Operate, Kind::Service)));
     let operation = write_op(Method::POST, "/api/v1/revisions/{name}", "revertRevision")
         .summary(
             "`REVISION:revert` creates a revision with every object as it was then; \
@@ -433,3 +421,6 @@ fn view_routes(routes: &mut ApiRoutes) {
         .text_response(200, "text/event-stream");
     routes.add(live::subscribe, Requirement::SignIn, operation);
 }
+
+#[cfg(test)]
+mod tests;

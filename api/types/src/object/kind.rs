@@ -7,7 +7,7 @@ mod role;
 use std::fmt;
 use std::str::FromStr;
 
-use schemars::{JsonSchema, Schema, SchemaGenerator};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use serde_json::value::RawValue;
@@ -91,8 +91,9 @@ macro_rules! kinds {
             }
 
             /// The JSON schema of the kind's spec, or a reference to it.
-            pub fn spec_schema(self, generator: &mut SchemaGenerator) -> Schema {
-                match self { $(Kind::$variant => generator.subschema_for::<$spec>()),+ }
+            #[cfg(feature = "schemas")]
+            pub fn spec_schema(self, schemas: &mut schemars::SchemaGenerator) -> schemars::Schema {
+                match self { $(Kind::$variant => schemas.subschema_for::<$spec>()),+ }
             }
 
             pub(super) fn parse_spec(self, subject: &str, spec: &Value) -> Result<Spec, Error> {

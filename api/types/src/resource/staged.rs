@@ -12,7 +12,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::rollout::{Guard, GuardText, Rollout, RolloutPhase, check_steps, requests_default};
+use super::rollout::{Guard, Rollout, RolloutPhase, check_steps, requests_default};
 use super::validate::{FieldError, check_count, invalid};
 use crate::api::WriteResponse;
 use crate::id::{self, ClusterName, Revision, ServiceName, SpiffeId, Timestamp, serde_as_text};
@@ -83,7 +83,7 @@ pub struct StagedPlan {
     pub every: Duration,
     /// Conditions on the calls that the change affects; `errors<1%` and `denied<1%` by default.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(with = "Vec<GuardText>")]
+    #[schemars(with = "Vec<super::rollout::GuardText>")]
     pub guards: Vec<Guard>,
     /// How many requests a stage needs before its guards can pass.
     #[serde(default = "requests_default")]
