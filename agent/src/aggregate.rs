@@ -18,6 +18,7 @@ use rialto_control::state::check_reported_service;
 use rialto_types::id::{ClusterName, InstanceId, ServiceName, ZoneName};
 use rialto_types::local::{EndpointHealth, LocalEndpoint, LocalTable, ZoneTable};
 use rialto_types::map::Map;
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::report::{ClusterReport, HealthSummary, ReportedService};
 use rialto_types::resource::cluster::GatewayAddress;
 use rialto_types::snapshot::{HeadlessEndpoint, Subset};
@@ -132,7 +133,8 @@ impl Aggregator {
     /// The same, by service.
     pub fn oversized(&self) -> BTreeMap<ServiceName, String> {
         let all = self.compiled.iter();
-        all.filter_map(|(name, it)| it.refused.clone().map(|why| (name.clone(), why))).collect()
+        all.filter_map(|(name, it)| it.refused.clone().map(|why| (name.clone(), why)))
+            .collect_tree()
     }
 
     pub fn handle_check(
@@ -318,7 +320,7 @@ impl Aggregator {
         }
         let of_platform = self.usage.iter().filter(|(service, _)| compiled.contains_key(*service));
         let mut usage: BTreeMap<_, _> =
-            of_platform.map(|(service, usage)| (service.clone(), *usage)).collect();
+            of_platform.map(|(service, usage)| (service.clone(), *usage)).collect_tree();
         let of_endpoints = reported
             .into_iter()
             .filter_map(|(service, all)| Some((service.clone(), EndpointUsage::mean(&all)?)));

@@ -15,6 +15,7 @@ use std::time::Instant;
 use rialto_types::api::catalog::{ApiListing, ApiSources, FetchedApi, FetchedApis};
 use rialto_types::id::ServiceName;
 use rialto_types::local::{LocalEndpoint, LocalTable};
+use rialto_types::ordered::SharedSort as _;
 use rialto_types::resource::api_source::ApiSource;
 use rialto_wire::endpoint_tls::EndpointConnector;
 use tokio::sync::watch;
@@ -159,7 +160,7 @@ impl Fetcher {
                 waiting.push((due, service, entry));
             }
         }
-        waiting.sort_by_key(|(due, ..)| *due);
+        waiting.shared_sort_by_key(|(due, ..)| *due);
         for (due, service, entry) in waiting {
             if self.attempts.len() >= limits::API_FETCHES_CONCURRENT_MAX {
                 return None;

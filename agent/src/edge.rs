@@ -15,6 +15,7 @@ use rialto_types::edge::{CertificateFiles, EdgeRule, EdgeSettings, EdgeTable, Ob
 use rialto_types::id::GatewayName;
 use rialto_types::local::LocalTable;
 use rialto_types::local_rules::LocalRules;
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::report::ClusterReport;
 use tokio::sync::watch;
 
@@ -92,7 +93,7 @@ pub(crate) fn served_settings(
     sender: &watch::Sender<Option<EdgeTables>>,
 ) -> BTreeMap<ObjectName, EdgeSettings> {
     let tables = sender.borrow().clone().unwrap_or_default();
-    tables.values().flatten().map(|it| (it.gateway.clone(), it.settings.clone())).collect()
+    tables.values().flatten().map(|it| (it.gateway.clone(), it.settings.clone())).collect_tree()
 }
 
 /// The table of a Gateway that does not exist.

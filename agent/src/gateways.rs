@@ -10,6 +10,7 @@ use std::time::Instant;
 use crate::discovery::publish::GatewayPresence;
 use crate::limits;
 use rialto_types::id::{Hostname, InstanceId, ZoneName};
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::resource::cluster::GatewayAddress;
 use serde::{Deserialize, Serialize};
 
@@ -153,7 +154,7 @@ impl GatewayTracker {
     }
 
     pub fn advertised(&self) -> BTreeMap<InstanceId, Advertised> {
-        self.known.iter().map(|(id, known)| (id.clone(), known.advertised.clone())).collect()
+        self.known.iter().map(|(id, known)| (id.clone(), known.advertised.clone())).collect_tree()
     }
 }
 

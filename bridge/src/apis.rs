@@ -10,6 +10,7 @@ use std::time::Instant;
 use rialto_control::liveness::StreamId;
 use rialto_types::api::catalog::{ApiListing, FetchedApi, FetchedApis, plain_line};
 use rialto_types::id::{ClusterName, ServiceName};
+use rialto_types::ordered::CollectTree as _;
 
 use crate::limits;
 use crate::mutex::lock;
@@ -46,7 +47,7 @@ impl ApiStore {
             fetched.age_ms = fetched.age_ms.saturating_add(held.try_into().unwrap_or(u64::MAX));
             Some((cluster.clone(), fetched))
         });
-        found.collect()
+        found.collect_tree()
     }
 }
 
@@ -62,7 +63,7 @@ pub(crate) fn parse(document: &[u8]) -> Option<FetchedApis> {
         let error = api.error.map(|it| plain_line(&it, limits::API_ERROR_CHARS_MAX));
         (service, FetchedApi { listing, error, ..api })
     });
-    Some(bounded.collect())
+    Some(bounded.collect_tree())
 }
 
 /// While an agent moves to another node, both have its results. The newer list wins.

@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use rialto_control::rbac::Permissions;
 use rialto_types::error::{Code, Problem};
+use rialto_types::ordered::SharedSort as _;
 use rialto_types::rbac::Scope;
 
 use crate::limits;
@@ -35,7 +36,7 @@ impl WatchPermits {
     /// The watch counts against the widest of the user's scopes that has room.
     pub(crate) fn acquire(&self, user: &Permissions) -> Result<WatchPermit, Problem> {
         let mut scopes: Vec<_> = user.grants.iter().map(|it| Some(it.scope.clone())).collect();
-        scopes.sort();
+        scopes.shared_sort();
         if scopes.is_empty() {
             scopes.push(None);
         }

@@ -6,6 +6,7 @@ use rialto_routing::edge::EdgeCompilation;
 use rialto_types::edge::{Condition, ConditionKind, ObjectName, Reason};
 use rialto_types::finding::{Finding, FindingLevel, FindingOwner};
 use rialto_types::id::GatewayName;
+use rialto_types::ordered::SharedSort as _;
 use tokio::sync::watch;
 
 use super::EdgeTables;
@@ -65,7 +66,7 @@ pub(crate) fn problem(
 
 /// Failures before warnings, and a limited number for each owner.
 pub(crate) fn most_urgent(mut findings: Vec<Finding>) -> Vec<Finding> {
-    findings.sort_by_key(|finding| finding.level != FindingLevel::Failed);
+    findings.shared_sort_by_key(|finding| finding.level != FindingLevel::Failed);
     let mut counts = BTreeMap::new();
     findings.retain(|finding| {
         let count = counts.entry(finding.owner.clone()).or_insert(0);

@@ -7,6 +7,7 @@ use std::time::Instant;
 
 use rialto_types::finding::{Finding, FindingLevel, FindingOwner};
 use rialto_types::id::ServiceName;
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::resource::naming::{EXTERNAL_HOST_LABEL, ExternalCheck, ExternalServiceSpec};
 use rialto_types::resource::service::Transport;
 use serde::{Deserialize, Serialize};
@@ -48,7 +49,7 @@ pub(super) fn restore(
         }
         (spec.service.clone(), server)
     };
-    stored.iter().map(server).collect()
+    stored.iter().map(server).collect_tree()
 }
 
 /// The servers for `specs`. One whose name and name servers are unchanged keeps its addresses.
@@ -68,7 +69,7 @@ pub(super) fn with_specs(
         };
         (spec.service.clone(), server)
     };
-    specs.iter().map(server).collect()
+    specs.iter().map(server).collect_tree()
 }
 
 impl ExternalServer {

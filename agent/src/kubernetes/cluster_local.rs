@@ -16,6 +16,7 @@ use http::Method;
 use rialto_types::error::Chain;
 use rialto_types::finding::{Finding, FindingLevel, FindingOwner};
 use rialto_types::id::ServiceName;
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::snapshot::{ServiceEntry, Snapshot};
 use rialto_wire::subscribe::Backoff;
 use serde_json::{Value, json};
@@ -124,7 +125,7 @@ impl ClusterLocalController {
 
 fn wanted_services(snapshot: &Snapshot) -> BTreeMap<ServiceName, &ServiceEntry> {
     let hosts = snapshot.local_hosts().filter(|(host, _)| host.is_cluster_local());
-    hosts.map(|(host, service)| (host.service.clone(), service)).collect()
+    hosts.map(|(host, service)| (host.service.clone(), service)).collect_tree()
 }
 
 fn failure(text: String, fix: &str) -> Finding {

@@ -10,6 +10,7 @@ use anyhow::Context;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use http::Method;
+use rialto_types::ordered::CollectTree as _;
 use rialto_wire::enroll::IdentityDir;
 use rialto_wire::identity::Identity;
 use serde::Deserialize;
@@ -56,7 +57,7 @@ impl IdentitySecret {
         let contents = dir.contents().context("the identity cannot be read")?;
         let Some(contents) = contents else { return Ok(()) };
         let encode = |(name, bytes): (String, Vec<u8>)| (name, STANDARD.encode(bytes));
-        let data: BTreeMap<String, String> = contents.into_iter().map(encode).collect();
+        let data: BTreeMap<String, String> = contents.into_iter().map(encode).collect_tree();
         let patch = json!({"data": data});
         let _: Secret =
             self.api.send(Method::PATCH, &self.path, BodyKind::MergePatch, &patch).await?;

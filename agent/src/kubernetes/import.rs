@@ -21,6 +21,7 @@ use rialto_types::api::{ExplainRequest, Explanation};
 use rialto_types::error::{Chain, Code, Problem};
 use rialto_types::id::{PortName, VipKey};
 use rialto_types::local::LocalTable;
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::report::VirtualIps;
 use rialto_types::resource::import::PortProtocol;
 use rialto_types::snapshot::{ServiceEntry, Snapshot};
@@ -77,7 +78,7 @@ fn desired_services(
         };
         let tcp = entry.ports.iter().map(|it| (PortProtocol::Tcp, it.port, &it.name));
         let udp = entry.udp_ports.iter().map(|it| (PortProtocol::Udp, it.port, &it.name));
-        let ports: BTreeMap<_, _> = tcp.chain(udp).filter_map(port).collect();
+        let ports: BTreeMap<_, _> = tcp.chain(udp).filter_map(port).collect_tree();
         let prefers_zone = snapshot.asks_for_zones(&entry.name);
         let derived =
             DerivedService { service: key, selector: selector.clone(), ports, prefers_zone };

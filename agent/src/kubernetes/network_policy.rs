@@ -15,6 +15,7 @@ use rialto_operations::network_policy::{
 };
 use rialto_types::error::Chain;
 use rialto_types::id::ServiceName;
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::resource::direct_access::{
     DirectAccessDenial, DirectAccessResult, DirectAccessResults, DirectAccessStatus,
 };
@@ -97,7 +98,7 @@ impl NetworkPolicyController {
         let imports = snapshot.imports.values();
         let mut denials: BTreeMap<_, _> = imports
             .filter_map(|it| Some((it.service.clone(), it.deny_direct.get(cluster?)?.clone())))
-            .collect();
+            .collect_tree();
         let mut kept = BTreeSet::new();
         for (name, export) in self.exports.borrow().iter() {
             denials.extend(export.deny_direct.clone().map(|denial| (name.clone(), denial)));

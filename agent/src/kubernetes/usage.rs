@@ -9,6 +9,7 @@ use std::sync::Arc;
 use futures::StreamExt as _;
 use rialto_types::error::Chain;
 use rialto_types::id::ServiceName;
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::snapshot::Snapshot;
 use rialto_types::usage::EndpointUsage;
 use serde::Deserialize;
@@ -149,7 +150,7 @@ fn services_to_poll(snapshot: &Snapshot) -> Vec<ServiceName> {
 
 fn mean_usage(pods: &[PodResources], measured: &[PodMetrics]) -> Option<EndpointUsage> {
     let by_name: BTreeMap<&str, &PodResources> =
-        pods.iter().map(|pod| (&*pod.metadata.name, pod)).collect();
+        pods.iter().map(|pod| (&*pod.metadata.name, pod)).collect_tree();
     let each: Vec<EndpointUsage> = measured
         .iter()
         .filter_map(|measured| Some(pod_usage(by_name.get(&*measured.metadata.name)?, measured)))

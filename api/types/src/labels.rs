@@ -8,6 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::limits;
+use crate::ordered::CollectTree as _;
 
 /// Labels in Kubernetes' syntax. Stored as `key=value,key=value`, because a gateway holds those of
 /// every endpoint in its cluster.
@@ -41,7 +42,7 @@ impl Labels {
 
     pub fn to_map(&self) -> BTreeMap<String, String> {
         let pairs = self.0.split(',').filter_map(|pair| pair.split_once('='));
-        pairs.map(|(key, value)| (key.into(), value.into())).collect()
+        pairs.map(|(key, value)| (key.into(), value.into())).collect_tree()
     }
 
     /// Whether `labels` has all of these.

@@ -13,7 +13,7 @@
 //! - [`validity`]: when a certificate is trusted, renewed and replaced
 //! - [`error`]: the table of error codes
 //! - [`limits`]: shared limits, each with its unit and reason
-//! - [`map`]: a copy-on-write ordered map
+//! - [`map`]: a copy-on-write ordered map; [`ordered`]: sorting with little machine code
 //! - [`duration`]: durations as text; [`text`]: decoding text files that users write
 
 #[cfg(not(any(test, feature = "schemas")))]
@@ -36,6 +36,7 @@ pub mod local;
 pub mod local_rules;
 pub mod map;
 pub mod object;
+pub mod ordered;
 pub mod quota;
 pub mod rbac;
 pub mod report;

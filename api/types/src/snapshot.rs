@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use crate::format::Format;
 use crate::id::{ClusterName, EndpointName, NamespacePattern, PortName, ResourceName, ServiceName};
 use crate::local::LocalEndpoint;
+use crate::ordered::CollectTree as _;
 use crate::resource::direct_access::DirectAccessDenial;
 use crate::resource::import::{Conflict, ImportPort, ImportProperties, PortProtocol};
 use crate::resource::naming::HostEntry;
@@ -205,7 +206,7 @@ impl HeadlessEndpoint {
     pub fn new(cluster: &ClusterName, endpoint: &LocalEndpoint) -> Self {
         let moved = |ports: &BTreeMap<u16, u16>| {
             let moved = ports.iter().filter(|(port, target)| port != target);
-            moved.map(|(port, target)| (*port, *target)).collect()
+            moved.map(|(port, target)| (*port, *target)).collect_tree()
         };
         Self {
             cluster: cluster.clone(),

@@ -19,6 +19,7 @@ use crate::error::{Code, Problem};
 use crate::format::Format;
 use crate::id::{ClusterName, InstanceId, ServiceName, SpiffeId};
 use crate::limits;
+use crate::ordered::CollectTree as _;
 
 mod histogram;
 mod history;
@@ -226,7 +227,10 @@ impl TrafficReport {
 /// Deserializes counts by error code, skipping codes that only newer gateways know.
 fn known_codes<'de, D: Deserializer<'de>>(from: D) -> Result<BTreeMap<Code, u64>, D::Error> {
     let by_code = BTreeMap::<String, u64>::deserialize(from)?;
-    Ok(by_code.iter().filter_map(|(code, count)| Some((Code::from_text(code)?, *count))).collect())
+    Ok(by_code
+        .iter()
+        .filter_map(|(code, count)| Some((Code::from_text(code)?, *count)))
+        .collect_tree())
 }
 
 /// Recent traffic statistics from the gateways that are currently reporting.

@@ -19,6 +19,7 @@ use rialto_types::api::plan::{Plan, PlanRequest, PlannedObject, Rehearsal, Rehea
 use rialto_types::api::{Precondition, WriteResponse};
 use rialto_types::error::{Code, Problem};
 use rialto_types::object::{self, Document, Key, Kind, Spec};
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::rbac::UserInfo;
 use rialto_types::resource::cluster::SubscriberStatus;
 use rialto_types::traffic::TrafficQuery;
@@ -89,7 +90,7 @@ impl PlanApi for PlanService {
 
     /// Works without a quorum, as during the outage that a rehearsal prepares for.
     async fn rehearse(&self, user: UserInfo, request: RehearsalRequest) -> ApiResult<Rehearsal> {
-        let lost: BTreeSet<_> = request.lose.into_iter().collect();
+        let lost: BTreeSet<_> = request.lose.into_iter().collect_tree();
         if lost.is_empty() {
             let problem = Problem::new(Code::Invalid, "the rehearsal loses no cluster");
             return Err(problem.with_field("lose").with_expected("at least one cluster"));

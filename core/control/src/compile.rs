@@ -13,6 +13,7 @@ use rialto_routing::rules::default_failover;
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::{ClusterName, ServiceName};
 use rialto_types::object::{Kind, Resource, Spec};
+use rialto_types::ordered::SharedSort as _;
 use rialto_types::resource::cluster::trust_domain;
 use rialto_types::resource::policy::FailoverOrder;
 use rialto_types::snapshot::{ClusterEntry, FailoverEntry, SnapshotEntry};
@@ -50,7 +51,7 @@ pub fn compile(state: &State, cluster: &ClusterName) -> (Vec<SnapshotEntry>, Vec
 
 fn cluster_entry(cluster: &ClusterView<'_>) -> ClusterEntry {
     let mut gateways = cluster.gateways.to_vec();
-    gateways.sort();
+    gateways.shared_sort();
     ClusterEntry {
         name: cluster.name.clone(),
         trust_domain: trust_domain(cluster.name),
@@ -145,7 +146,7 @@ fn check_objects(state: &State, problems: &mut Vec<Problem>) {
 fn oldest_first<'a>(state: &'a State, service: &ServiceName, kind: Kind) -> Vec<&'a Resource> {
     let mut resources: Vec<&Resource> = state.referrers_of_kind(service, kind).collect();
     resources.retain(|it| it.parents().is_empty() || !external::is_ignored(state, it, service));
-    resources.sort_by_key(|resource| age_sort_key(resource));
+    resources.shared_sort_by_key(|resource| age_sort_key(resource));
     resources
 }
 

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use rialto_types::api::{ClusterSummary, Convergence, FederationStatus, MemberRole, MemberStatus};
 use rialto_types::id::{ClusterName, Revision, Role, ServiceName};
 use rialto_types::object::Document;
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::resource::cluster::{ClusterStatus, trust_domain};
 use rialto_types::resource::service::ServiceStatus;
 
@@ -69,7 +70,7 @@ pub fn convergence(
     convergence.unreachable = behind.cloned().collect();
     let subscribed = liveness.subscribers.iter().map(|part| (&part.cluster, part.role, &part.id));
     let left = liveness.left.iter().map(|left| (&left.part.cluster, left.part.role, &left.part.id));
-    let known: BTreeSet<_> = subscribed.chain(left).collect();
+    let known: BTreeSet<_> = subscribed.chain(left).collect_tree();
     for cluster in state.clusters() {
         let ids = cluster.gateways.iter().map(|gateway| &gateway.id);
         let never_seen = ids.filter(|id| !known.contains(&(cluster.name, Role::Gateway, id)));
@@ -95,7 +96,7 @@ pub fn cluster(
             .gateways
             .iter()
             .filter_map(|it| Some((it.id.clone(), it.zone.clone()?)))
-            .collect(),
+            .collect_tree(),
         subscribers: liveness.subscribers_of(name).cloned().collect(),
         services: count(view.services),
         exports: count(state.export_count(name)),

@@ -10,6 +10,7 @@ use rialto_types::inventory::{
     ClusterInventory, EdgeStatus, EndpointList, EndpointStatus, EndpointsRequest, GatewayList,
     GatewayListItem, GatewaySummary,
 };
+use rialto_types::ordered::SharedSort as _;
 use rialto_types::resource::cluster::{ContactState, bridge_trust_domain, trust_domain};
 use rialto_types::validity::Validity;
 
@@ -99,7 +100,7 @@ pub fn certificates(
             status: if is_current { status_of(it, now) } else { CertificateStatus::Unknown },
         }));
     }
-    list.items.sort_by_key(|it| (it.certificate.kind, it.certificate.not_after));
+    list.items.shared_sort_by_key(|it| (it.certificate.kind, it.certificate.not_after));
     list
 }
 

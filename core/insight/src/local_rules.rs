@@ -6,6 +6,7 @@ use rialto_control::liveness::AgentReport;
 use rialto_types::api::plan::{Caveat, CaveatKind, Impact, PredictedDestination, TrafficMove};
 use rialto_types::id::{ClusterName, ServiceName};
 use rialto_types::local_rules::{LocalRule, LocalRuleKind, LocalRules};
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::resource::cluster::ContactState;
 use rialto_types::text::abbreviate;
 
@@ -37,7 +38,7 @@ pub(crate) fn of_service(
         let rules = all.iter().filter(names_it).cloned().collect();
         (cluster.clone(), LocalRules { rules, is_truncated })
     });
-    found.filter(|(_, rules)| !rules.is_empty()).collect()
+    found.filter(|(_, rules)| !rules.is_empty()).collect_tree()
 }
 
 /// Names the calls that lose their encryption, the routes that lose their authorizer, and the

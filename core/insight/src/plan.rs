@@ -30,6 +30,7 @@ use rialto_control::saturate::millis;
 use rialto_control::state::State;
 use rialto_types::api::plan::{Caveat, CaveatKind, Impact};
 use rialto_types::id::{ClusterName, ServiceName};
+use rialto_types::ordered::SharedSort as _;
 
 use crate::access_review::gains;
 use crate::visibility::Visibility;
@@ -128,7 +129,7 @@ impl Question<'_> {
         found.retain(|caveat| {
             caveat.services.iter().all(|it| self.visibility.sees_services_in(&it.namespace))
         });
-        found.sort_by_key(|caveat| (caveat.kind != CaveatKind::Incomplete, caveat.kind));
+        found.shared_sort_by_key(|caveat| (caveat.kind != CaveatKind::Incomplete, caveat.kind));
         let cut = caveats::truncate(&mut found, limits::PLAN_NAMES_MAX, "changed names");
         found.into_iter().chain(cut).collect()
     }

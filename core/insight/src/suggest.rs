@@ -14,6 +14,7 @@ use rialto_types::duration;
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::{ClusterName, ResourceName, ServiceName, SpiffeId};
 use rialto_types::object::{Metadata, Resource, Spec};
+use rialto_types::ordered::SharedSort as _;
 use rialto_types::resource::policy::{
     AccessAction, AccessMode, AccessPolicySpec, AccessRule, AccessSource, IdentityPattern,
     TargetRef,
@@ -124,7 +125,7 @@ fn idle_callers(
     let mut seen: BTreeSet<_> = recent.iter().map(|it| (&it.cluster, &it.identity)).collect();
     let names = state.with_subsets(service);
     let mut idle: Vec<&PastCaller> = past.involving(&names).collect();
-    idle.sort_by_key(|caller| std::cmp::Reverse(caller.last_served));
+    idle.shared_sort_by_key(|caller| std::cmp::Reverse(caller.last_served));
     idle.retain(|it| {
         state.cluster(&it.cluster).is_some() && seen.insert((&it.cluster, &it.identity))
     });

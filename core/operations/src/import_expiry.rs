@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use rialto_control::liveness::LivenessReport;
 use rialto_types::id::ClusterName;
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::resource::cluster::ContactState;
 
 use crate::limits;
@@ -31,7 +32,7 @@ impl ExpiryGuard {
         };
         let since = |cluster| self.connected_since.get(cluster).copied().unwrap_or(now);
         let connected = overdue.iter().filter(is_connected).map(|it| (it.clone(), since(it)));
-        self.connected_since = connected.collect();
+        self.connected_since = connected.collect_tree();
         let settled = self.connected_since.iter().filter(|(_, it)| **it + limits::LEASE <= now);
         settled.map(|(cluster, _)| cluster.clone()).collect()
     }

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use rialto_routing::imports::call_targets;
 use rialto_types::edge::{BackendTarget, EdgeTable};
 use rialto_types::id::{GatewayName, ServiceName};
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::resource::direct_access::{
     DirectAccessDenial, DirectAccessException, DirectAccessStatus,
 };
@@ -70,7 +71,7 @@ pub fn edge_reach(
         reached.extend(local);
         reached
     };
-    tables.iter().map(|(name, table)| (name.clone(), table.as_deref().map(reach))).collect()
+    tables.iter().map(|(name, table)| (name.clone(), table.as_deref().map(reach))).collect_tree()
 }
 
 pub fn policy_name(service: &ServiceName) -> String {
@@ -124,12 +125,12 @@ impl AdmittedProxies {
             let namespace = peer.namespace(service.namespace.as_str())?.parse().ok()?;
             Some(GatewayName { namespace, name: peer.pod_label(EDGE_LABEL)?.parse().ok()? })
         });
-        let admitted: BTreeSet<GatewayName> = admitted.collect();
+        let admitted: BTreeSet<GatewayName> = admitted.collect_tree();
         let Some(edges) = &self.edges else { return admitted };
         let calling = edges.iter().filter(|(gateway, reach)| {
             reach.as_ref().map_or_else(|| admitted.contains(gateway), |it| it.contains(service))
         });
-        calling.map(|(gateway, _)| gateway.clone()).collect()
+        calling.map(|(gateway, _)| gateway.clone()).collect_tree()
     }
 }
 

@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 
 use rialto_types::id::Timestamp;
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::rbac::{Subject, UserInfo};
 use serde_json::{Map, Value};
 
@@ -150,8 +151,8 @@ pub(crate) fn find<'a>(claims: &'a Claims, name: &str) -> Option<&'a Value> {
 /// Reads a string or a list of strings.
 pub(crate) fn strings(claim: Option<&Value>) -> BTreeSet<&str> {
     match claim.and_then(Value::as_array) {
-        Some(list) => list.iter().filter_map(Value::as_str).collect(),
-        None => claim.and_then(Value::as_str).into_iter().collect(),
+        Some(list) => list.iter().filter_map(Value::as_str).collect_tree(),
+        None => claim.and_then(Value::as_str).into_iter().collect_tree(),
     }
 }
 

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use rialto_types::id::ServiceName;
+use rialto_types::ordered::SharedSort as _;
 use tokio::sync::watch;
 
 use crate::events::send_if_changed;
@@ -113,7 +114,7 @@ pub(super) fn select(
         let of_import = import.and_then(|import| by_service.get(&(own_namespace, *import)));
         let mut gateways: Vec<SliceEndpoint> =
             endpoints(of_import.map_or(&[], Vec::as_slice)).cloned().collect();
-        gateways.sort_by(|a, b| a.addresses.cmp(&b.addresses));
+        gateways.shared_sort_by(|a, b| a.addresses.cmp(&b.addresses));
         gateways.dedup_by(|a, b| a.addresses == b.addresses);
         let local = LocalService {
             service: services.get(&(key.0.into(), key.1.into())).cloned(),

@@ -10,6 +10,7 @@ use base64::engine::general_purpose::STANDARD;
 use rialto_types::duration;
 use rialto_types::edge::{EdgeTable, GATEWAY_GROUP, GatewaySpec, ObjectName};
 use rialto_types::id::{ClusterName, GatewayName, Namespace};
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::resource::service::Transport;
 use rialto_wire::digest::{hex, sha256};
 use serde::{Deserialize, Serialize};
@@ -94,7 +95,7 @@ impl Manifests<'_> {
         let ports: BTreeSet<(u16, &str)> = listeners
             .map(|it| (it.port, protocol(it.protocol.transport())))
             .chain(table.http3_ports().into_iter().map(|port| (port, "UDP")))
-            .collect();
+            .collect_tree();
         let port = |(port, protocol): (u16, &str)| {
             let name = format!("{}-{port}", protocol.to_lowercase());
             json!({"name": name, "protocol": protocol, "port": port, "targetPort": port})
@@ -264,7 +265,7 @@ impl Manifests<'_> {
         let stated = self.spec.infrastructure.labels.iter();
         let stated = stated.filter(|(key, _)| !key.starts_with("rialto.dev/"));
         let mut labels: BTreeMap<&str, &str> =
-            stated.map(|(key, value)| (key.as_str(), value.as_str())).collect();
+            stated.map(|(key, value)| (key.as_str(), value.as_str())).collect_tree();
         labels.insert("app.kubernetes.io/managed-by", MANAGER);
         labels.extend(self.selector());
         labels

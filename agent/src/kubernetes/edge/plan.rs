@@ -6,6 +6,7 @@ use rialto_routing::edge::{self, CompiledGateway, EdgeCompilation, EdgeInputs};
 use rialto_types::edge::{CertificateFiles, ObjectName, Reason};
 use rialto_types::edge::{Condition, ConditionKind, EdgeTable, Gateway, GatewayStatus};
 use rialto_types::id::{GatewayName, Timestamp};
+use rialto_types::ordered::CollectTree as _;
 use serde_json::{Value, json};
 
 use super::cache::{EdgeCache, EdgeKind, EdgeObject};
@@ -40,7 +41,7 @@ pub(super) fn build(
         plan.add_status(EdgeKind::GatewayClass, class, class_status(class, now));
     }
     let parsed: BTreeMap<&ObjectName, &Gateway> =
-        inputs.gateways.iter().map(|gateway| (&gateway.meta.name, gateway)).collect();
+        inputs.gateways.iter().map(|gateway| (&gateway.meta.name, gateway)).collect_tree();
     // These keep their objects, and with them their address, until their spec is corrected.
     let mut rejected = BTreeSet::new();
     for object in own_gateways(cache) {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
 use rialto_types::id::{ClusterName, ServiceName, VipKey};
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::report::VirtualIps;
 use rialto_types::resource::import::{ImportPort, IpFamily};
 use rialto_types::snapshot::{ImportEntry, ServiceEntry, Snapshot};
@@ -125,7 +126,7 @@ fn build_import(entry: &ImportEntry, service: &ServiceEntry, addresses: &[IpAddr
     }
     let labels = traits.labels.iter().filter(|(key, value)| is_label(key, value));
     let mut labels: BTreeMap<String, String> =
-        labels.map(|(key, value)| (key.clone(), value.clone())).collect();
+        labels.map(|(key, value)| (key.clone(), value.clone())).collect_tree();
     labels.insert(MANAGED_BY.into(), MANAGER.into());
     let annotations = traits.annotations.iter().filter(|(key, _)| is_label_key(key));
     Import {

@@ -9,6 +9,7 @@ use futures::StreamExt;
 use http::Method;
 use rialto_types::error::Chain;
 use rialto_types::id::ServiceName;
+use rialto_types::ordered::CollectTree as _;
 use rialto_wire::identity::now;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -128,7 +129,7 @@ impl<'a> Reconciler<'a> {
         owner: Option<&OwnerRef>,
     ) -> Result<BTreeMap<ServiceName, LiveImport>, Error> {
         let mut known: BTreeMap<(String, String), LiveImport> =
-            live.into_iter().map(|import| (import.metadata.key(), import)).collect();
+            live.into_iter().map(|import| (import.metadata.key(), import)).collect_tree();
         let api = self.api;
         let desired = self.desired;
         let mut steps = Vec::new();
@@ -174,7 +175,7 @@ impl<'a> Reconciler<'a> {
         );
         let live: Vec<LiveSlice> = list(api, &path).await?;
         let mut known: BTreeMap<(String, String), LiveSlice> =
-            live.into_iter().map(|slice| (slice.metadata.key(), slice)).collect();
+            live.into_iter().map(|slice| (slice.metadata.key(), slice)).collect_tree();
         let path = |(namespace, name): &(String, String)| {
             format!("/apis/discovery.k8s.io/v1/namespaces/{namespace}/endpointslices/{name}")
         };

@@ -3,6 +3,8 @@
 use std::collections::{BTreeSet, HashMap};
 use std::net::IpAddr;
 
+use rialto_types::ordered::SharedSort as _;
+
 use crate::kubernetes::object::{EndpointSlice, ObjectKey, Pod, SliceEndpoint};
 use crate::provider::RegistryEndpoint;
 
@@ -15,7 +17,7 @@ pub(super) fn add(
     let listed = slices.iter().flat_map(|slice| with_pods(slice));
     // A new pod may have the address of one that is still listed as not ready.
     let mut listed: Vec<_> = listed.collect();
-    listed.sort_by_key(|(endpoint, _)| endpoint.conditions.ready != Some(false));
+    listed.shared_sort_by_key(|(endpoint, _)| endpoint.conditions.ready != Some(false));
     let by_address: HashMap<IpAddr, Option<&Pod>> = listed
         .iter()
         .filter_map(|(endpoint, pod)| {

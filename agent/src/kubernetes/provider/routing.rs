@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
 
 use rialto_types::id::InstanceId;
+use rialto_types::ordered::CollectTree as _;
 use rialto_wire::grpc::Routing;
 
 use super::registry::{self, RegistryInputs};
@@ -35,7 +36,7 @@ pub(super) fn for_terminating_gateways(
         };
         Some((pod.metadata.name.parse().ok()?, routing))
     });
-    routing.collect()
+    routing.collect_tree()
 }
 
 fn is_routed(sources: &RegistryInputs<'_>, pod: &Pod) -> bool {

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::api::access_review::CallAccess;
 use crate::id::{ClusterName, Revision, ServiceName};
 use crate::limits;
+use crate::ordered::SharedSort as _;
 use crate::resource::api_source::ApiSource;
 
 /// What the control plane asks one cluster's agent to fetch.
@@ -58,7 +59,7 @@ impl ApiListing {
     pub fn bounded(mut self) -> Self {
         let count = self.operations.len();
         self.operations.retain(ApiOperation::is_valid);
-        self.operations.sort_by(|a, b| (&a.path, &a.method).cmp(&(&b.path, &b.method)));
+        self.operations.shared_sort_by(|a, b| (&a.path, &a.method).cmp(&(&b.path, &b.method)));
         self.operations.truncate(limits::API_OPERATIONS_MAX);
         self.operations.shrink_to_fit();
         let omitted = u32::try_from(count - self.operations.len()).unwrap_or(u32::MAX);

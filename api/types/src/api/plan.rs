@@ -15,6 +15,7 @@ use crate::duration;
 use crate::error::Code;
 use crate::id::{ClusterName, Revision, ServiceName, SpiffeId, Timestamp};
 use crate::object::{Document, Key};
+use crate::ordered::CollectTree as _;
 use crate::traffic::ReportingGap;
 
 /// A change to predict. The documents are applied in order, then the keys are deleted in order.
@@ -267,6 +268,6 @@ impl Impact {
     pub fn failing_services(&self) -> BTreeSet<&ServiceName> {
         let failed = self.failures.iter().map(|it| &it.service);
         let denied = self.denials.iter().map(|it| &it.service);
-        failed.chain(denied).chain(self.stranded.iter().map(|it| &it.service)).collect()
+        failed.chain(denied).chain(self.stranded.iter().map(|it| &it.service)).collect_tree()
     }
 }

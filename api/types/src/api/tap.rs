@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::{Code, Problem};
 use crate::id::{ClusterName, ServiceName, SpiffeId, Timestamp};
+use crate::ordered::SharedSort as _;
 use crate::{duration, limits};
 
 mod filter;
@@ -268,9 +269,9 @@ impl TapBatch {
             ranked.extend(batch.calls.into_iter().enumerate());
         }
         dropped = dropped.saturating_add(ranked.len().saturating_sub(calls_max) as u64);
-        ranked.sort_by_key(|(rank, call)| (*rank, call.time));
+        ranked.shared_sort_by_key(|(rank, call)| (*rank, call.time));
         let mut calls = Vec::from_iter(ranked.into_iter().take(calls_max).map(|(_, call)| call));
-        calls.sort_by_key(|call| call.time);
+        calls.shared_sort_by_key(|call| call.time);
         Self { calls, dropped }
     }
 }

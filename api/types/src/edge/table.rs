@@ -12,6 +12,7 @@ use super::settings::{ClientRules, EdgeSettings};
 use crate::authorizer::AuthorizerOptions;
 use crate::format::Format;
 use crate::id::{Namespace, ServiceName};
+use crate::ordered::CollectTree as _;
 use crate::resource::policy::{JwtProvider, WasmFilter};
 use crate::resource::route::{Fraction, HttpFilter};
 use crate::resource::service::{ServicePort, Transport};
@@ -72,8 +73,8 @@ impl EdgeTable {
         let with = |protocol| self.listeners.iter().filter(move |it| it.protocol == protocol);
         let direct = with(ListenerProtocol::Https)
             .filter(|it| self.settings.http3 && !self.settings.expects_proxy_header(&it.name));
-        let ports: BTreeSet<u16> = direct.map(|it| it.port).collect();
-        &ports - &with(ListenerProtocol::Udp).map(|it| it.port).collect()
+        let ports: BTreeSet<u16> = direct.map(|it| it.port).collect_tree();
+        &ports - &with(ListenerProtocol::Udp).map(|it| it.port).collect_tree()
     }
 
     /// The providers whose tokens are demanded, each with the namespace that names it.
@@ -111,7 +112,7 @@ impl EdgeTable {
     /// For each rule, its index in `before` if the two tables share it.
     pub fn shared_rules(&self, before: &Self) -> Vec<Option<usize>> {
         let indexes: BTreeMap<*const EdgeRule, usize> =
-            before.rules.iter().map(Arc::as_ptr).zip(0..).collect();
+            before.rules.iter().map(Arc::as_ptr).zip(0..).collect_tree();
         self.rules.iter().map(|rule| indexes.get(&Arc::as_ptr(rule)).copied()).collect()
     }
 }

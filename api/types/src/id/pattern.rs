@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Namespace, NamespacePattern, ResourceName};
 use crate::format::Format;
+use crate::ordered::CollectTree as _;
 
 impl NamespacePattern {
     pub fn is_exact(&self) -> bool {
@@ -85,7 +86,7 @@ impl NamespaceOwners {
 
 impl FromIterator<(NamespacePattern, ResourceName)> for NamespaceOwners {
     fn from_iter<I: IntoIterator<Item = (NamespacePattern, ResourceName)>>(owners: I) -> Self {
-        Self(owners.into_iter().collect())
+        Self(owners.into_iter().collect_tree())
     }
 }
 

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::format::Format;
 use crate::id::{ClusterName, Hostname, PortName, ResourceName, ServiceName};
+use crate::ordered::CollectTree as _;
 use crate::resource::api_source::ApiSource;
 use crate::resource::direct_access::{
     DirectAccess, DirectAccessByCluster, DirectAccessDenial, DirectAccessException,
@@ -328,7 +329,7 @@ impl ServiceStatus {
             }
             Some((cluster.clone(), status))
         });
-        denying.collect()
+        denying.collect_tree()
     }
 
     /// One sentence for each refused export.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use crate::limits;
 use rialto_types::id::{Timestamp, TrustDomain};
+use rialto_types::ordered::CollectTree as _;
 use rustls::RootCertStore;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
@@ -158,7 +159,7 @@ impl TrustBundle {
 
     /// This bundle with the anchors of `newer` for each domain that `newer` has.
     pub fn merged_with(&self, newer: Self) -> Self {
-        Self { anchors: self.anchors.clone().into_iter().chain(newer.anchors).collect() }
+        Self { anchors: self.anchors.clone().into_iter().chain(newer.anchors).collect_tree() }
     }
 
     /// Returns the non-signing CAs of each domain in `current`, plus those of `self` that `current`
@@ -169,7 +170,7 @@ impl TrustBundle {
             let rotated = anchors.iter().skip(1).chain(earlier).cloned();
             (domain.clone(), rotated.take(limits::ANCHORS_PER_DOMAIN_MAX).collect())
         };
-        Self { anchors: current.anchors.iter().map(of_domain).collect() }
+        Self { anchors: current.anchors.iter().map(of_domain).collect_tree() }
     }
 
     /// The anchors among the certificates of a PEM text; other certificates are left out.

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::{NamespacePattern, ResourceName, ServiceName};
 use rialto_types::object::{Key, Kind, Resource, Spec};
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::resource::policy::{
     AccessAction, AccessOperation, AccessPolicySpec, AccessRule, AccessSource,
 };
@@ -279,7 +280,7 @@ fn compile_policy(key: &Key, spec: &AccessPolicySpec, state: &State) -> Compiled
 /// An unknown workspace has no namespaces, so a source that names only those matches no caller.
 pub(super) fn compile_source(source: &AccessSource, state: &State) -> CompiledSource {
     let owned = source.workspaces.iter().flat_map(|workspace| state.namespaces_of(workspace));
-    let owned: BTreeSet<NamespacePattern> = owned.cloned().collect();
+    let owned: BTreeSet<NamespacePattern> = owned.cloned().collect_tree();
     let namespaces = (!source.workspaces.is_empty()).then(|| owned.into_iter().collect());
     let identities = source.identities.clone();
     CompiledSource { identities, clusters: source.clusters.clone(), namespaces }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use rialto_types::id::{NamespacePattern, ResourceName, ServiceName};
 use rialto_types::object::Kind;
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::rbac::Scope;
 use rialto_types::resource::policy::{GuardrailSpec, TenantIsolation};
 use rialto_types::snapshot::{
@@ -98,7 +99,7 @@ fn admitted_namespaces(
     isolation: &TenantIsolation,
 ) -> Vec<NamespacePattern> {
     let workspaces = state.workspaces_of(tenant).chain(&isolation.except_workspaces);
-    let namespaces: BTreeSet<_> = workspaces.flat_map(|it| state.namespaces_of(it)).collect();
+    let namespaces: BTreeSet<_> = workspaces.flat_map(|it| state.namespaces_of(it)).collect_tree();
     namespaces.into_iter().cloned().collect()
 }
 

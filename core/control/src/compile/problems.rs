@@ -6,6 +6,7 @@ use rialto_types::api::ObjectStatus;
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::ServiceName;
 use rialto_types::object::{Document, Key, Kind, Resource, Spec};
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::rbac::{Scope, Subject};
 use rialto_types::resource::validate::FieldError;
 use rialto_types::snapshot::SnapshotEntry;
@@ -142,7 +143,7 @@ fn check_agent_grant(resource: &Resource, problems: &mut Vec<Problem>) {
 fn failures_first(problems: Vec<Problem>) -> Vec<Problem> {
     let is_failure = |problem: &Problem| problem.code == Code::NotExported;
     let (mut failures, others): (Vec<_>, Vec<_>) = problems.into_iter().partition(is_failure);
-    let fields: BTreeSet<_> = failures.iter().map(|problem| problem.field.clone()).collect();
+    let fields: BTreeSet<_> = failures.iter().map(|problem| problem.field.clone()).collect_tree();
     failures.extend(others.into_iter().filter(|other| !fields.contains(&other.field)));
     failures
 }

@@ -16,6 +16,7 @@ use rialto_types::format::Format;
 use rialto_types::id::{Namespace, ServiceName};
 use rialto_types::map::Map;
 use rialto_types::object::{Key, Kind, Resource, Spec};
+use rialto_types::ordered::SharedSort as _;
 use rialto_types::resource::route::{
     BackendRef, Fraction, HttpFilter, HttpRouteSpec, HttpRule, ParentRef,
 };
@@ -42,7 +43,7 @@ pub(super) fn compile(
     let of_grpc = oldest_first(state, service, Kind::GrpcRoute);
     if !of_grpc.is_empty() {
         of_http.extend(of_grpc);
-        of_http.sort_by_key(|resource| age_sort_key(resource));
+        of_http.shared_sort_by_key(|resource| age_sort_key(resource));
     }
     for resource in of_http {
         let (Some(spec), Some(namespace)) =
@@ -67,13 +68,14 @@ pub(super) fn compile(
         rule.rolled_back = state.rolled_back(service, &rule.backends);
     }
     // The sort is stable, so the older route wins a tie.
-    rules.sort_by_key(precedence);
+    rules.shared_sort_by_key(precedence);
     check_shadowed(service, &rules, problems);
     let mut tls_rules = Vec::new();
     for resource in oldest_first(state, service, Kind::TlsRoute) {
         has_route |= add_l4_rules(resource, service, services, &mut tls_rules, problems);
     }
-    tls_rules.sort_by_key(|rule| rule.server_names.first().map(|name| hostname_precedence(name)));
+    tls_rules
+        .shared_sort_by_key(|rule| rule.server_names.first().map(|name| hostname_precedence(name)));
     rules.extend(tls_rules);
     for kind in [Kind::TcpRoute, Kind::UdpRoute] {
         for resource in oldest_first(state, service, kind) {

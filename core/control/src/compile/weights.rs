@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::{ClusterName, ServiceName};
 use rialto_types::object::{Key, Kind, Resource, Spec};
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::resource::service::{AppProtocol, ServicePort};
 use rialto_types::snapshot::{RouteEntry, RouteRule, WeightedBackend};
 
@@ -169,7 +170,7 @@ fn divide_backends(state: &State, rule: &mut RouteRule) {
     };
     let weights: Vec<Option<ClusterWeights<'_>>> = rule.backends.iter().map(weights_of).collect();
     let policies: BTreeSet<String> =
-        weights.iter().flatten().map(|it| it.policy.to_string()).collect();
+        weights.iter().flatten().map(|it| it.policy.to_string()).collect_tree();
     if policies.is_empty() {
         return;
     }
@@ -177,7 +178,7 @@ fn divide_backends(state: &State, rule: &mut RouteRule) {
     // shares are rounded up.
     let sum: u64 = rule.backends.iter().map(|backend| u64::from(backend.weight)).sum();
     let scale_max = u64::from(u32::MAX) / sum;
-    let totals: BTreeSet<u64> = weights.iter().flatten().map(ClusterWeights::total).collect();
+    let totals: BTreeSet<u64> = weights.iter().flatten().map(ClusterWeights::total).collect_tree();
     let scale = totals.into_iter().fold(1, u64::saturating_mul).min(scale_max);
     let mut divided: Vec<WeightedBackend> = Vec::new();
     for (backend, weights) in rule.backends.iter().zip(&weights) {

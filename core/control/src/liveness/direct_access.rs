@@ -2,6 +2,7 @@
 
 use rialto_types::finding::AgentDiagnostics;
 use rialto_types::id::{ServiceName, Timestamp};
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::resource::cluster::{ComponentContact, ContactState};
 use rialto_types::resource::direct_access::DirectAccessResults;
 use rialto_types::resource::service::ServiceInCluster;
@@ -14,7 +15,7 @@ pub(super) fn recent(results: DirectAccessResults, sent_at: Timestamp) -> Direct
     let age_max_ms = millis(limits::DIRECT_ACCESS_RESULT_AGE_MAX);
     let recent =
         results.into_iter().filter(|(_, it)| it.at.unix_ms.abs_diff(sent_at.unix_ms) <= age_max_ms);
-    let mut recent: DirectAccessResults = recent.take(limits::PROBE_ADDRESSES_MAX).collect();
+    let mut recent: DirectAccessResults = recent.take(limits::PROBE_ADDRESSES_MAX).collect_tree();
     for reason in recent.values_mut().map(|it| &mut it.status.reason) {
         reason.truncate(reason.floor_char_boundary(limits::FINDING_TEXT_CHARS_MAX));
     }

@@ -8,6 +8,7 @@ use rialto_types::api::{self, HistoryEntry, ObjectChange};
 use rialto_types::id::Revision;
 use rialto_types::map::Map;
 use rialto_types::object::{Key, Kind};
+use rialto_types::ordered::CollectTree as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 mod packed;
@@ -201,7 +202,7 @@ impl HistoryLog {
             .map(PackedEntry::get)
             .take_while(|entry| entry.revision > revision);
         let changes = later.flat_map(|entry| entry.changes.iter());
-        changes.map(|change| (change.key.clone(), change)).collect()
+        changes.map(|change| (change.key.clone(), change)).collect_tree()
     }
 }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use rialto_types::id::{Namespace, NamespacePattern, ResourceName, ServiceName, Timestamp};
 use rialto_types::map::Map;
 use rialto_types::object::{Key, Kind, Resource};
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::resource::spec::Reference;
 use serde::{Deserialize, Serialize, Serializer};
 
@@ -177,7 +178,7 @@ impl Objects {
         let kinds = self.by_kind.iter();
         let by_kind = kinds.map(|(kind, all)| (*kind, all.filtered(|_, resource| keep(resource))));
         // `referrers` skips the keys of objects that are gone.
-        Self { by_kind: Arc::new(by_kind.collect()), ..self.clone() }
+        Self { by_kind: Arc::new(by_kind.collect_tree()), ..self.clone() }
     }
 
     /// Adds an object without indexing its references.
@@ -272,14 +273,14 @@ fn with_each_key<'a>(
 }
 
 fn references(resource: &Resource) -> BTreeSet<Reference> {
-    resource.referenced().collect()
+    resource.referenced().collect_tree()
 }
 
 impl Default for Objects {
     fn default() -> Self {
         let by_kind = Kind::ALL.into_iter().map(|kind| (kind, Map::default()));
         Self {
-            by_kind: Arc::new(by_kind.collect()),
+            by_kind: Arc::new(by_kind.collect_tree()),
             by_reference: Map::default(),
             wildcards: Map::default(),
             usage: UsageIndex::default(),

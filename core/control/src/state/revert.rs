@@ -8,6 +8,7 @@ use rialto_types::error::{Code, Problem};
 use rialto_types::format::Format;
 use rialto_types::id::Revision;
 use rialto_types::object::{Document, Key, Kind, Resource};
+use rialto_types::ordered::CollectTree as _;
 
 use super::command::Put;
 use super::error::abbreviate;
@@ -32,7 +33,7 @@ impl State {
         for (key, precondition) in objects {
             self.check_precondition(key, *precondition)?;
         }
-        let keys: BTreeSet<&Key> = objects.iter().map(|(key, _)| key).collect();
+        let keys: BTreeSet<&Key> = objects.iter().map(|(key, _)| key).collect_tree();
         let mut reverted = self.clone();
         let effect = reverted.revert_matching(to, |key| keys.contains(key), at)?;
         for ObjectChange { key, .. } in &effect.changes {

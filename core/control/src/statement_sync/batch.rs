@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rialto_types::id::{ServiceName, Timestamp};
 use rialto_types::object::{Key, Kind};
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::resource::staged::StagedPlan;
 use rialto_types::resource::statement::{
     InvalidSpec, Statement, StatementChange, StatementContent, StatementSource,
@@ -110,7 +111,7 @@ pub fn read_batch(json: &[u8]) -> Result<(StatementBatch, usize), serde_json::Er
         serde_json::from_slice(json)?;
     let batch = StatementBatch {
         stated: stated.iter().filter_map(read_statement).collect(),
-        withdrawn: withdrawn.iter().filter_map(read).collect(),
+        withdrawn: withdrawn.iter().filter_map(read).collect_tree(),
         listings: listings.iter().filter_map(read).collect(),
         policy_crd_created_at,
     };
@@ -154,7 +155,7 @@ pub fn differences<'a>(
     batch: &StatementBatch,
     stored: impl Iterator<Item = &'a Statement>,
 ) -> Vec<StatementChange> {
-    let stored: BTreeMap<&Key, &Statement> = stored.map(|it| (&it.key, it)).collect();
+    let stored: BTreeMap<&Key, &Statement> = stored.map(|it| (&it.key, it)).collect_tree();
     let is_new = |it: &&Statement| stored.get(&it.key).is_none_or(|old| *old != *it);
     let mut stated = batch.stated.iter().filter(is_new).peekable();
     let mut withdrawn = stored.keys().copied().filter(|key| batch.withdraws(key)).peekable();

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rialto_types::id::{ClusterName, Revision};
 use rialto_types::object::Key;
+use rialto_types::ordered::{CollectTree as _, SharedSort as _};
 use rialto_types::resource::statement::{StatementStatus, StatementVerdict};
 use serde::{Deserialize, Serialize};
 
@@ -43,7 +44,7 @@ pub struct StatusTracker {
 impl StatusTracker {
     /// Replaces all statuses. Of two with one key, the later counts.
     pub fn handle_statuses(&mut self, statuses: Vec<(StatementStatus, Revision)>) {
-        let keyed = statuses.into_iter().map(|entry| (entry.0.key.clone(), entry)).collect();
+        let keyed = statuses.into_iter().map(|entry| (entry.0.key.clone(), entry)).collect_tree();
         let mut previous = std::mem::replace(&mut self.current, keyed);
         for (key, (status, _)) in &mut self.current {
             let before = previous.remove(key).map(|(status, _)| status);
@@ -65,7 +66,7 @@ impl StatusTracker {
     pub fn handle_acknowledged(&mut self, is_acknowledged: impl Fn(Revision) -> bool) {
         let mut awaited: Vec<_> =
             self.current.values_mut().filter(|it| is_awaited(&it.0)).collect();
-        awaited.sort_by_key(|it| it.1);
+        awaited.shared_sort_by_key(|it| it.1);
         let served = awaited.partition_point(|it| is_acknowledged(it.1));
         for (status, _) in awaited.into_iter().take(served) {
             status.is_served = true;

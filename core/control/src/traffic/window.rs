@@ -8,6 +8,7 @@ use crate::limits;
 use crate::saturate::millis;
 use rialto_types::error::Code;
 use rialto_types::id::{ClusterName, InstanceId, Namespace};
+use rialto_types::ordered::{CollectTree as _, SharedSort as _};
 use rialto_types::traffic::{
     BUCKETS, FlowRates, Histogram, LinkRates, Rates, ReportingGap, Series, TrafficCounts,
     TrafficKey, TrafficQuery, TrafficSummary, quantile_ms,
@@ -88,7 +89,7 @@ impl MetricsWindow {
         }
         let mut gateways = Vec::with_capacity(merged.len());
         for (gateway, mut intervals) in merged {
-            intervals.sort_by_key(|aged| std::cmp::Reverse(aged.age));
+            intervals.shared_sort_by_key(|aged| std::cmp::Reverse(aged.age));
             // A gateway that moved between nodes may have sent the same report to both.
             if sources.stores.iter().filter(|it| it.rings.contains_key(gateway)).count() > 1 {
                 let mut seen = BTreeSet::new();
@@ -178,7 +179,7 @@ impl MetricsWindow {
     ) -> BTreeMap<K, Option<Rates>> {
         let mut groups = RateGroups::default();
         self.visit_flows(over, key, |key, counts| groups.add(key, counts));
-        groups.into_rates().collect()
+        groups.into_rates().collect_tree()
     }
 
     /// Refusals by key and error code, as a count and a rate per second, from gateways that are
@@ -322,7 +323,7 @@ impl MetricsWindow {
         let mut flows: Vec<FlowRates> = all.into_iter().map(to_flow).collect();
         // Flows with unknown rates come first, because they may matter most.
         let rank = |flow: &FlowRates| flow.rates.as_ref().map_or(u64::MAX, |rates| rates.requests);
-        flows.sort_by_key(|flow| std::cmp::Reverse(rank(flow)));
+        flows.shared_sort_by_key(|flow| std::cmp::Reverse(rank(flow)));
         let omitted = flows.len().saturating_sub(limits::TRAFFIC_FLOWS_MAX);
         flows.truncate(limits::TRAFFIC_FLOWS_MAX);
         let links = self.links(over).into_iter().filter(|link| {

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use rialto_routing::authorize::CallerInfo;
 use rialto_types::id::{AccountName, ClusterName, GatewayName, Namespace, SpiffeId};
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::resource::cluster::trust_domain;
 use rialto_types::text::abbreviate;
 
@@ -70,7 +71,7 @@ pub(super) fn describe(classes: &[&CallerClass], may_read: &dyn Fn(&Namespace) -
         (!text.starts_with(all), text.replace(UNNAMED, "*"))
     });
     let unidentified = has_unidentified.then(|| (false, "callers without an identity".into()));
-    let texts: BTreeSet<(bool, String)> = texts.chain(unidentified).collect();
+    let texts: BTreeSet<(bool, String)> = texts.chain(unidentified).collect_tree();
     let texts: Vec<String> = texts.into_iter().map(|(_, text)| text).collect();
     abbreviate(&texts, limits::PLAN_NAMES_MAX)
 }

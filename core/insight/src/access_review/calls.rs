@@ -9,6 +9,7 @@ use rialto_types::api::access_review::{CallAccess, CallRule, ObservedCaller, Who
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::{Namespace, NamespacePattern, ResourceName, ServiceName};
 use rialto_types::object::{Key, Kind, Permission, Spec};
+use rialto_types::ordered::SharedSort as _;
 use rialto_types::rbac::{Location, Verb};
 use rialto_types::resource::policy::{AccessAction, AccessSource};
 use rialto_types::resource::spec::Reference;
@@ -50,7 +51,7 @@ impl Reviewer<'_> {
         let mut rules: Vec<CallRule> =
             policies.flat_map(|policy| self.describe_rules(&service.namespace, policy)).collect();
         rules.splice(..0, samples.guardrails().into_iter().flat_map(guardrail_rules));
-        rules.sort_by_key(|rule| rule.action == AccessAction::Allow);
+        rules.shared_sort_by_key(|rule| rule.action == AccessAction::Allow);
         let summary = summarize(&mut samples, &rules)
             + describe_requirements(&samples.rules.for_edges, service).as_str()
             + self.describe_subsets(service).as_str();
@@ -206,7 +207,7 @@ fn observed_callers(
         .into_iter()
         .map(|(caller, rates)| (caller, rates.map_or(0.0, |rates| rates.requests_per_second)));
     let mut callers: Vec<_> = rates.collect();
-    callers.sort_by(|a, b| b.1.total_cmp(&a.1));
+    callers.shared_sort_by(|a, b| b.1.total_cmp(&a.1));
     callers.truncate(limits::VIEW_CALLERS_MAX);
     let mut observed = Vec::new();
     for ((identity, cluster), requests_per_second) in callers {

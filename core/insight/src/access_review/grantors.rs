@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use rialto_control::rbac::{Grant, covers, role_permissions};
 use rialto_types::api::access_review::Grantor;
 use rialto_types::object::{BuiltInRole, Kind, Permission, RoleKind, Spec};
+use rialto_types::ordered::SharedSort as _;
 use rialto_types::rbac::{Location, Scope, Subject, UserInfo, Verb};
 
 use super::Reviewer;
@@ -31,7 +32,7 @@ impl Reviewer<'_> {
                 grantors.push(Grantor { subject, role: by.role.clone(), scope: by.scope.clone() });
             }
         }
-        grantors.sort_by_key(|grantor| match grantor.scope {
+        grantors.shared_sort_by_key(|grantor| match grantor.scope {
             Scope::Workspace(_) | Scope::Cluster(_) => 0,
             Scope::Tenant(_) => 1,
             Scope::Federation => 2,

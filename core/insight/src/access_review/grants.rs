@@ -10,6 +10,7 @@ use rialto_types::api::access_review::{
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::Timestamp;
 use rialto_types::object::{Kind, Permission, Resource, RoleKind, Spec};
+use rialto_types::ordered::SharedSort as _;
 use rialto_types::rbac::{Location, Subject, UserInfo, Verb};
 
 use super::Reviewer;
@@ -131,7 +132,7 @@ impl Reviewer<'_> {
             let Some(grant) = grant else { continue };
             holders.extend(subjects_at(source, time).into_iter().map(|it| holder(it, &grant)));
         }
-        holders.sort_by(|a, b| a.subject.cmp(&b.subject));
+        holders.shared_sort_by(|a, b| a.subject.cmp(&b.subject));
         if holders.len() > limits::REVIEW_HOLDERS_MAX {
             notes.push(format!("{} more are left out", holders.len() - limits::REVIEW_HOLDERS_MAX));
             holders.truncate(limits::REVIEW_HOLDERS_MAX);

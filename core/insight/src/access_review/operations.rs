@@ -9,6 +9,7 @@ use rialto_routing::authorize::CallerInfo;
 use rialto_types::api::access_review::{AccessCell, CallAccess};
 use rialto_types::api::catalog::{OperationAccess, OperationCallers};
 use rialto_types::id::{Namespace, ServiceName};
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::text::abbreviate;
 
 use super::Reviewer;
@@ -40,7 +41,7 @@ impl<'a> OperationReview<'a> {
         let may_read = |it: &Namespace| reviewer.permissions.may_read_services(state, it);
         let all = CallerClass::all(&examples);
         let positions: BTreeMap<_, _> =
-            all.iter().enumerate().filter_map(|(at, it)| Some((key(it)?, at))).collect();
+            all.iter().enumerate().filter_map(|(at, it)| Some((key(it)?, at))).collect_tree();
         let wider = |class: &CallerClass| {
             let (is_edge, namespace, name) = key(class)?;
             let of_namespace = (name != UNNAMED).then_some((is_edge, namespace, UNNAMED));

@@ -14,6 +14,7 @@ use rialto_types::error::Code;
 use rialto_types::id::{
     AccountName, ClusterName, GatewayName, Namespace, NamespacePattern, ServiceName, SpiffeId,
 };
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::resource::cluster::trust_domain;
 use rialto_types::resource::policy::{AccessOperation, IdentityPattern};
 use rialto_types::snapshot::{Access, AccessGuardrails, CompiledPolicy, CompiledSource, Snapshot};
@@ -309,7 +310,7 @@ fn example_clusters(state: &State, sources: &[&CompiledSource]) -> Vec<ClusterNa
 fn named_accounts(sources: &[&CompiledSource]) -> BTreeMap<Namespace, BTreeSet<AccountName>> {
     let listed = sources.iter().flat_map(|source| source.namespaces.iter().flatten());
     let mut accounts: BTreeMap<Namespace, BTreeSet<AccountName>> =
-        listed.map(|pattern| (example_namespace(pattern), BTreeSet::new())).collect();
+        listed.map(|pattern| (example_namespace(pattern), BTreeSet::new())).collect_tree();
     let patterns = sources.iter().flat_map(|source| &source.identities);
     for pattern in patterns.filter(|pattern| !pattern.names_gateway()) {
         // The path is `ns/NAMESPACE/sa/ACCOUNT`, or a prefix of it.

@@ -9,6 +9,7 @@ use rialto_types::finding::{self, AgentDiagnostics, FindingLevel};
 use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, InstanceId, Role};
 use rialto_types::object::Document;
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::resource::cluster::{ClusterSpec, ClusterStatus, ContactState};
 use rialto_types::text::abbreviate;
 use rialto_types::traffic::{LinkRates, TrafficSummary};
@@ -155,7 +156,7 @@ pub(super) fn check_connectivity(
         let links: Vec<&LinkRates> = links.filter(|link| link.connections > 0).collect();
         let ends =
             links.iter().flat_map(|it| [(&it.from, &it.from_gateway), (&it.to, &it.to_gateway)]);
-        let connected: BTreeSet<(&ClusterName, &InstanceId)> = ends.collect();
+        let connected: BTreeSet<(&ClusterName, &InstanceId)> = ends.collect_tree();
         if !connected.is_empty() {
             connected_pairs += 1;
             if let Some(by) = relays_text(&relays(links.into_iter())) {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use rialto_types::object::{Document, Kind, Spec};
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::resource::service::ServiceStatus;
 
 use super::rules::of_kind;
@@ -19,7 +20,7 @@ pub(super) fn check_external(
         return Vec::new();
     }
     let by_name: BTreeMap<&str, &ServiceStatus> =
-        services.iter().map(|service| (service.name.as_str(), &service.status)).collect();
+        services.iter().map(|service| (service.name.as_str(), &service.status)).collect_tree();
     let mut findings = Vec::new();
     for (document, spec) in &externals {
         let Spec::ExternalService(spec) = spec else { continue };

@@ -9,6 +9,7 @@ use rialto_types::error::Code;
 use rialto_types::finding::FindingOwner;
 use rialto_types::id::{ServiceName, Timestamp};
 use rialto_types::object::{Document, Kind, Spec};
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::resource::route::HttpRule;
 
 use super::text::{self, parse_status};
@@ -74,7 +75,7 @@ fn check_catch_all(objects: &[Document]) -> Vec<CheckOutcome> {
     let mut findings = Vec::new();
     for (service, routes) in &routes {
         let ports: BTreeMap<Option<NonZeroU16>, &Document> =
-            routes.iter().rev().map(|(route, port, _)| (*port, *route)).collect();
+            routes.iter().rev().map(|(route, port, _)| (*port, *route)).collect_tree();
         for (port, route) in ports {
             let takes_rest = |(_, of, has_catch_all): &(_, Option<NonZeroU16>, bool)| {
                 *has_catch_all && (of.is_none() || *of == port)

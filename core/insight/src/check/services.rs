@@ -6,6 +6,7 @@ use rialto_control::liveness::{GatewayPresence, GatewaysByCluster};
 use rialto_types::error::Code;
 use rialto_types::finding::FindingOwner;
 use rialto_types::id::ClusterName;
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::resource::service::ServiceStatus;
 use rialto_types::text::abbreviate;
 use rialto_types::view::{self, services::ServiceRow};
@@ -24,7 +25,7 @@ pub(super) fn check_services(
 ) -> Vec<CheckOutcome> {
     let mut findings = Vec::new();
     let mut failing: BTreeMap<String, &ServiceRow> =
-        rows.iter().map(|row| (format!("{}/{}", row.namespace, row.name), row)).collect();
+        rows.iter().map(|row| (format!("{}/{}", row.namespace, row.name), row)).collect_tree();
     let mut exported = 0;
     let mut unknown: BTreeMap<ClusterName, usize> = BTreeMap::new();
     let mut without_gateway: BTreeMap<ClusterName, GatewayImpact> = BTreeMap::new();

@@ -8,6 +8,7 @@ use rialto_control::state::State;
 use rialto_control::traffic::MetricsWindow;
 use rialto_routing::authorize::CallerInfo;
 use rialto_types::id::{ClusterName, ServiceName, SpiffeId, Timestamp};
+use rialto_types::ordered::SharedSort as _;
 use rialto_types::report::HealthSummary;
 use rialto_types::resource::cluster::ContactState;
 
@@ -149,7 +150,7 @@ impl ObservedHealth {
         for agent in observations.agents {
             let affected = agent.health.iter().filter(|it| services.contains(&it.service));
             let mut affected: Vec<HealthSummary> = affected.cloned().collect();
-            affected.sort_by(|a, b| (&a.service, a.port).cmp(&(&b.service, b.port)));
+            affected.shared_sort_by(|a, b| (&a.service, a.port).cmp(&(&b.service, b.port)));
             summaries.insert(agent.cluster.clone(), affected);
             if agent.contact.state == ContactState::Connected {
                 stale.remove(&agent.cluster);

@@ -7,6 +7,7 @@ use rialto_routing::authorize::{Call, CallerInfo, Operation};
 use rialto_routing::choose::CallError;
 use rialto_types::error::Code;
 use rialto_types::id::{ClusterName, ServiceName};
+use rialto_types::ordered::SharedSort as _;
 use rialto_types::resource::policy::Unit;
 use rialto_types::snapshot::{LimitEntry, LimitKey};
 
@@ -60,7 +61,7 @@ pub(super) fn apply(scenario: &Scenario<'_>, offers: &mut [Offer<'_>]) {
         }
     }
     let mut buckets: Vec<_> = buckets.into_values().collect();
-    buckets.sort_by(|a, b| a.0.total_cmp(&b.0));
+    buckets.shared_sort_by(|a, b| a.0.total_cmp(&b.0));
     for (allowed, service, limit, members) in buckets {
         let offered: f64 = members.iter().map(|at| offers[*at].rate).sum();
         for at in members.into_iter().filter(|_| offered > allowed) {

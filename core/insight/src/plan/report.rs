@@ -10,6 +10,7 @@ use rialto_types::api::plan::{
 };
 use rialto_types::error::Code;
 use rialto_types::id::{ClusterName, ServiceName};
+use rialto_types::ordered::SharedSort as _;
 use rialto_types::resource::cluster::Price;
 
 use super::caveats::{self, Limitation};
@@ -323,7 +324,7 @@ impl<'a> Report<'a> {
             let moved = it.destinations.iter().map(|to| size(to.requests_per_second));
             moved.sum::<f64>() + size(it.unserved)
         });
-        loads.sort_by(|a, b| (&a.service, &a.cluster).cmp(&(&b.service, &b.cluster)));
+        loads.shared_sort_by(|a, b| (&a.service, &a.cluster).cmp(&(&b.service, &b.cluster)));
         sort_descending(loads, |it| it.overflow.after);
         sort_descending(denials, |it| it.caller.requests_per_second);
         sort_descending(failures, |it| size(it.requests_per_second));
@@ -367,5 +368,5 @@ fn has_changed(rates: RateChange) -> bool {
 }
 
 fn sort_descending<T>(list: &mut [T], key: impl Fn(&T) -> f64) {
-    list.sort_by(|a, b| key(b).total_cmp(&key(a)));
+    list.shared_sort_by(|a, b| key(b).total_cmp(&key(a)));
 }

@@ -7,6 +7,7 @@ use rialto_types::api::{MemberRole, MemberStatus};
 use rialto_types::finding::Finding;
 use rialto_types::id::{ClusterName, ServiceName, Timestamp};
 use rialto_types::object::{Key, Kind};
+use rialto_types::ordered::SharedSort as _;
 use rialto_types::resource::cluster::ContactState;
 use rialto_types::view::clusters::{ClusterCard, ComponentSummary};
 use rialto_types::view::overview::Attention;
@@ -44,7 +45,7 @@ impl FederationView {
             let refused = service_of(&item.subject).and_then(|it| self.stats.refused.get(&it));
             refused.is_some_and(|it| it.is_unreachable)
         };
-        items.sort_by(|a, b| {
+        items.shared_sort_by(|a, b| {
             let urgencies = urgency(b.level).cmp(&urgency(a.level));
             let services = b.services.cmp(&a.services);
             let requests = descending(a.requests_per_second, b.requests_per_second);

@@ -9,6 +9,7 @@ use rialto_control::saturate::millis;
 use rialto_control::traffic::{FlowSelector, MetricsWindow, WindowCursor};
 use rialto_types::error::Code;
 use rialto_types::id::{ClusterName, ServiceName, SpiffeId, Timestamp};
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::text::abbreviate;
 use rialto_types::traffic::TrafficCounts;
 use rialto_types::view::services::ServiceRow;
@@ -111,7 +112,7 @@ impl CallerHistory {
                 .or_else(|| cut_off(callers, service, now))?;
             Some((name.clone(), problem))
         });
-        problems.collect()
+        problems.collect_tree()
     }
 
     /// The callers of the services after `after`. Ends with the service that reaches `count`.

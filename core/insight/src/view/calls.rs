@@ -7,6 +7,7 @@ use rialto_control::saturate::millis;
 use rialto_control::traffic::{FlowSelector, MetricsWindow};
 use rialto_types::error::Code;
 use rialto_types::id::{ClusterName, ServiceName, SpiffeId};
+use rialto_types::ordered::SharedSort as _;
 use rialto_types::traffic::Rates;
 use rialto_types::view::diagnosis::{BackendTraffic, DependencyLine};
 use rialto_types::view::service::{
@@ -37,7 +38,7 @@ impl FederationView {
         let pairs = window.rates_by(over, |flow| Some((flow.from.clone(), flow.to.cloned())));
         let flow = |((from, to), rates)| ServiceFlow { from, to, rates };
         let mut flows: Vec<ServiceFlow> = pairs.into_iter().map(flow).collect();
-        flows.sort_by(|a, b| descending(request_rate(&a.rates), request_rate(&b.rates)));
+        flows.shared_sort_by(|a, b| descending(request_rate(&a.rates), request_rate(&b.rates)));
         let span = query.over.unwrap_or(limits::TRAFFIC_WINDOW_MAX);
         let statuses = status_lines(&window, over, span);
         let traffic = ServiceTraffic {
@@ -69,7 +70,7 @@ impl FederationView {
             Some(DependencyLine { service, level: row.level, text: row.text.clone(), rates })
         };
         let mut lines: Vec<DependencyLine> = all.into_iter().filter_map(line).collect();
-        lines.sort_by_key(|line| std::cmp::Reverse(urgency(line.level)));
+        lines.shared_sort_by_key(|line| std::cmp::Reverse(urgency(line.level)));
         lines.truncate(limits::VIEW_CALLERS_MAX);
         lines
     }
@@ -86,7 +87,7 @@ impl FederationView {
             CallerLine { text, identity, cluster, destination, rates }
         };
         let mut lines: Vec<CallerLine> = all.into_iter().map(line).collect();
-        lines.sort_by(|a, b| descending(request_rate(&a.rates), request_rate(&b.rates)));
+        lines.shared_sort_by(|a, b| descending(request_rate(&a.rates), request_rate(&b.rates)));
         lines.truncate(limits::VIEW_CALLERS_MAX);
         lines
     }
@@ -106,7 +107,7 @@ impl FederationView {
             per_second,
         };
         let mut lines: Vec<RefusalLine> = all.into_iter().map(line).collect();
-        lines.sort_by_key(|line| std::cmp::Reverse(line.count));
+        lines.shared_sort_by_key(|line| std::cmp::Reverse(line.count));
         lines.truncate(limits::VIEW_CALLERS_MAX);
         lines
     }
@@ -133,9 +134,9 @@ fn backend_traffic(
     }
     // A failing canary has few calls, and must not be left out.
     let rank = |rates: &Rates| (rates.errors > 0, rates.requests);
-    busiest.sort_by_key(|(_, rates)| std::cmp::Reverse(rates.as_ref().map(rank)));
+    busiest.shared_sort_by_key(|(_, rates)| std::cmp::Reverse(rates.as_ref().map(rank)));
     busiest.truncate(limits::VIEW_BACKENDS_MAX);
-    busiest.sort_by(|a, b| a.0.cmp(&b.0));
+    busiest.shared_sort_by(|a, b| a.0.cmp(&b.0));
     let traffic = |(name, _): (String, Option<Rates>)| {
         let filter = |flow: &FlowSelector<'_>| name_of(flow).as_ref() == Some(&name);
         let (rates, series) = (window.rates(over, filter), window.series(filter).keep_last(span));

@@ -2,6 +2,7 @@
 
 use rialto_control::liveness::unseen_gateway;
 use rialto_types::id::{ClusterName, Revision, Role};
+use rialto_types::ordered::SharedSort as _;
 use rialto_types::resource::cluster::{ComponentContact, ContactState, SubscriberStatus};
 use rialto_types::traffic::Rates;
 use rialto_types::view::clusters::{ClusterCard, ComponentSummary};
@@ -82,7 +83,7 @@ fn component_summaries(input: &CardInput<'_>, role: Role) -> Vec<ComponentSummar
                 lines.push(component_summary(input, &unseen_gateway(input.name, &gateway.id)));
             }
         }
-        lines.sort_by(|a, b| a.id.cmp(&b.id));
+        lines.shared_sort_by(|a, b| a.id.cmp(&b.id));
     }
     lines
 }

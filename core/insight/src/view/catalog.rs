@@ -6,6 +6,7 @@ use rialto_control::compile::Compilation;
 use rialto_control::state::State;
 use rialto_types::id::{ClusterName, ResourceName, Revision, ServiceName};
 use rialto_types::map::Map;
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::resource::cluster::GatewayAddress;
 use rialto_types::resource::owner::Owner;
 use rialto_types::resource::service::{ServiceOrigin, ServicePort};
@@ -79,7 +80,7 @@ impl Catalog {
             };
             (view.name.clone(), cluster)
         });
-        let mut clusters: BTreeMap<ClusterName, CatalogCluster> = clusters.collect();
+        let mut clusters: BTreeMap<ClusterName, CatalogCluster> = clusters.collect_tree();
         for (cluster, presence) in services.values().flat_map(|service| &service.clusters) {
             if let Some(cluster) =
                 clusters.get_mut(cluster).filter(|_| presence.exported_by.is_some())

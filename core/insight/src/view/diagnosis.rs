@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use rialto_control::saturate::millis;
 use rialto_types::error::Code;
 use rialto_types::id::{ClusterName, Revision, ServiceName};
+use rialto_types::ordered::SharedSort as _;
 use rialto_types::text::abbreviate;
 use rialto_types::traffic::Rates;
 use rialto_types::view::diagnosis::{
@@ -33,7 +34,7 @@ impl FederationView {
         let mut backends: Vec<&BackendView> =
             page.routes.iter().flat_map(|it| &it.backends).collect();
         backends.retain(|it| it.weight > 0 && it.service != *service);
-        backends.sort_by(|a, b| a.service.cmp(&b.service));
+        backends.shared_sort_by(|a, b| a.service.cmp(&b.service));
         backends.dedup_by(|a, b| a.service == b.service);
         let by_status = status_causes(page, statuses);
         let groups: [Vec<ProbableCause>; 7] = [
@@ -194,7 +195,7 @@ fn refused_names(page: &ServicePage, code: Option<Code>) -> String {
 fn status_causes(page: &ServicePage, statuses: &[CodedLine]) -> Vec<CodedCause> {
     let requests = statuses.iter().fold(0, |sum: u64, (line, _)| sum.saturating_add(line.count));
     let mut lines: Vec<&CodedLine> = statuses.iter().filter(|it| it.0.count > 0).collect();
-    lines.sort_by_key(|(line, _)| std::cmp::Reverse(line.count));
+    lines.shared_sort_by_key(|(line, _)| std::cmp::Reverse(line.count));
     let found = lines.into_iter().filter_map(|(line, code)| {
         let level = CallCounts { requests, errors: line.count }.error_level().map(|it| it.0);
         // Some 4xx responses and denied callers are normal.
@@ -273,7 +274,7 @@ fn latency_cause(page: &ServicePage) -> Option<ProbableCause> {
     let steps = &page.traffic.series.p95_ms;
     let quantile = |steps: &[Option<f64>], divisor: usize| {
         let mut known: Vec<f64> = steps.iter().flatten().copied().collect();
-        known.sort_by(f64::total_cmp);
+        known.shared_sort_by(f64::total_cmp);
         known.get(known.len() / divisor).copied().filter(|_| known.len() > 2)
     };
     let (earlier, recent) = steps.split_at(steps.len().checked_sub(limits::VIEW_SLOW_STEPS)?);

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use rialto_routing::choose::{RankedCluster, failover_order};
 use rialto_routing::health::HealthCounts;
 use rialto_types::id::{ClusterName, ServiceName};
+use rialto_types::ordered::SharedSort as _;
 use rialto_types::resource::route::HttpMatch;
 use rialto_types::resource::service::{AppProtocol, Transport};
 use rialto_types::snapshot::{RouteRule, ServiceEntry, Snapshot};
@@ -61,7 +62,7 @@ pub(super) fn routed_backends(
         }
     }
     let mut backends: Vec<RoutedBackend> = backends.into_values().collect();
-    backends.sort_by(|a, b| b.share.total_cmp(&a.share));
+    backends.shared_sort_by(|a, b| b.share.total_cmp(&a.share));
     backends
 }
 

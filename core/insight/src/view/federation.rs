@@ -9,6 +9,7 @@ use rialto_control::liveness::{AgentReport, GatewayPresence, GatewaysByCluster};
 use rialto_control::traffic::MetricsWindow;
 use rialto_types::error::Problem;
 use rialto_types::id::{ClusterName, Revision, ServiceName, Timestamp};
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::report::HealthSummary;
 use rialto_types::text::abbreviate;
 use rialto_types::traffic::{ReportingGap, check_window};
@@ -70,8 +71,11 @@ impl FederationView {
         gateways: GatewaysByCluster,
         now: Timestamp,
     ) -> Self {
-        let health: BTreeMap<&ClusterName, AgentHealth<'_>> =
-            liveness.agents.iter().map(|agent| (&agent.cluster, AgentHealth::new(agent))).collect();
+        let health: BTreeMap<&ClusterName, AgentHealth<'_>> = liveness
+            .agents
+            .iter()
+            .map(|agent| (&agent.cluster, AgentHealth::new(agent)))
+            .collect_tree();
         let served = ServedCalls::from_flows(&stats.flows);
         let failures = service_failures(&liveness.agents);
         let services = catalog.services.iter();
@@ -79,7 +83,7 @@ impl FederationView {
             let cells = cluster_cells(name, service, &catalog, &health, &gateways, &served);
             (name.clone(), service_row(name, service, &cells, &health, &stats, failures.get(name)))
         };
-        let mut rows: BTreeMap<ServiceName, ServiceRow> = services.map(row).collect();
+        let mut rows: BTreeMap<ServiceName, ServiceRow> = services.map(row).collect_tree();
         let subsets = SubsetHealth::new(catalog.compiled.state(), &liveness.agents);
         add_dead_backends(&mut rows, &catalog, &subsets);
         let mut proportions: BTreeMap<&ClusterName, LevelCounts> = BTreeMap::new();

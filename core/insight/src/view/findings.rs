@@ -6,6 +6,7 @@ use std::time::Duration;
 use rialto_control::liveness::AgentReport;
 use rialto_types::finding::{AgentDiagnostics, Finding, FindingLevel, FindingOwner};
 use rialto_types::id::{ClusterName, ServiceName};
+use rialto_types::ordered::SharedSort as _;
 
 use super::level::is_connected;
 use super::{FederationView, text};
@@ -38,7 +39,7 @@ pub(super) fn service_failures(agents: &[AgentReport]) -> BTreeMap<&ServiceName,
 fn diagnosis(agent: &AgentReport) -> Option<AgentDiagnostics> {
     let mut diagnosis = agent.examined.as_ref()?.without_local_rules();
     diagnosis.findings.extend(clock_skew(diagnosis.clock_ahead_ms));
-    diagnosis.findings.sort_by_key(|finding| match finding.level {
+    diagnosis.findings.shared_sort_by_key(|finding| match finding.level {
         FindingLevel::Failed => 0,
         FindingLevel::Warning => 1,
         FindingLevel::Unknown => 2,

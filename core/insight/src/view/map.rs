@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 
 use rialto_types::error::Problem;
 use rialto_types::id::{ClusterName, ServiceName};
+use rialto_types::ordered::SharedSort as _;
 use rialto_types::traffic::Rates;
 use rialto_types::view::map::{MapCluster, MapNode, MapNodeKind, MapProblem, MapQuery, MapView};
 use rialto_types::view::services::ServiceRow;
@@ -28,7 +29,7 @@ impl FederationView {
         let selection = Selection::new(&view, query);
         let detail = selection.detail();
         let mut links = view.links();
-        links.sort_by_key(|link| rank(link.level, link.rates.as_ref()));
+        links.shared_sort_by_key(|link| rank(link.level, link.rates.as_ref()));
         let drawn = Graph::new(&view, &selection, detail).draw(&links);
 
         let with_nodes: BTreeSet<&ClusterName> = drawn.nodes.iter().map(|it| &it.cluster).collect();
@@ -105,7 +106,7 @@ impl FederationView {
 
 fn worst_first(all: impl Iterator<Item = MapProblem>) -> Vec<MapProblem> {
     let mut problems: Vec<MapProblem> = all.filter(|it| needs_attention(it.level)).collect();
-    problems.sort_by_key(|problem| severity(problem.level));
+    problems.shared_sort_by_key(|problem| severity(problem.level));
     problems
 }
 

@@ -5,6 +5,7 @@ use rialto_control::state::State;
 use rialto_types::api::HistoryEntry;
 use rialto_types::api::check::{CheckLevel, CheckOutcome};
 use rialto_types::error::Problem;
+use rialto_types::ordered::SharedSort as _;
 use rialto_types::text::abbreviate;
 use rialto_types::traffic::check_window;
 use rialto_types::view::clusters::ClusterCard;
@@ -48,7 +49,7 @@ pub fn add_checks(overview: &mut Overview, problems: Vec<CheckOutcome>, shown_ma
         let found = item(Level::Degraded, subject, group.clone(), text.clone());
         overview.attention.push(Attention { fix: fix.clone(), ..found });
     }
-    overview.attention.sort_by_key(|item| std::cmp::Reverse(urgency(item.level)));
+    overview.attention.shared_sort_by_key(|item| std::cmp::Reverse(urgency(item.level)));
     let omitted = overview.attention.len().saturating_sub(limits::VIEW_ATTENTION_MAX);
     overview.attention_omitted += rialto_control::saturate::count(omitted);
     overview.attention.truncate(limits::VIEW_ATTENTION_MAX);

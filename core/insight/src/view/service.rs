@@ -10,6 +10,7 @@ use rialto_types::api::{HistoryEntry, ObjectChange, command};
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::{ClusterName, ResourceName, ServiceName};
 use rialto_types::object::Kind;
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::resource::route::{BackendRef, HttpMatch, PathMatchKind, ValueMatchKind};
 use rialto_types::resource::service::ServiceStatus;
 use rialto_types::snapshot::{
@@ -192,7 +193,7 @@ impl FederationView {
                 if is_split { current(&name).map_or(0, |current| current.weight) } else { 1 };
             Some((name, weight))
         });
-        let weights: BTreeMap<ResourceName, u32> = weights.collect();
+        let weights: BTreeMap<ResourceName, u32> = weights.collect_tree();
         let is_divisible = weights.len() > 1 && state.pinning(service).is_none();
         let can_split = (is_divisible || is_split) && state.is_cluster_split(service, &weights);
         if can_split { weights } else { BTreeMap::new() }
@@ -372,7 +373,7 @@ fn shift_view(
     clusters: BTreeMap<ResourceName, u32>,
 ) -> ShiftView {
     let weights: BTreeMap<_, _> =
-        backends.iter().map(|backend| (backend.shift_name(), backend.weight)).collect();
+        backends.iter().map(|backend| (backend.shift_name(), backend.weight)).collect_tree();
     let current = backends.iter().map(|backend| (backend.shift_name(), backend.weight));
     ShiftView {
         backends: shares(current.collect()),

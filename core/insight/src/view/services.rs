@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use rialto_control::saturate::count;
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::{ClusterName, ResourceName, ServiceName};
+use rialto_types::ordered::SharedSort as _;
 use rialto_types::view::services::{Facet, Facets, ServiceRow, ServicesQuery, ServicesView, Sort};
 use rialto_types::view::{LevelCounts, WorkspaceFilter};
 
@@ -121,9 +122,9 @@ fn facets(found: &[&ServiceRow], query: &ServicesQuery) -> Facets {
 fn sort(rows: &mut [&ServiceRow], by: Sort) {
     match by {
         Sort::Name => {}
-        Sort::Errors => rows.sort_by(|a, b| descending(error_rate(a), error_rate(b))),
-        Sort::Requests => rows.sort_by(|a, b| descending(request_rate(a), request_rate(b))),
-        Sort::Health => rows.sort_by_key(|row| std::cmp::Reverse(urgency(row.level))),
+        Sort::Errors => rows.shared_sort_by(|a, b| descending(error_rate(a), error_rate(b))),
+        Sort::Requests => rows.shared_sort_by(|a, b| descending(request_rate(a), request_rate(b))),
+        Sort::Health => rows.shared_sort_by_key(|row| std::cmp::Reverse(urgency(row.level))),
     }
 }
 

@@ -8,6 +8,7 @@ use std::time::Duration;
 use rialto_control::saturate::millis;
 use rialto_control::traffic::{self, FlowCounts, MetricsWindow, RateGroups};
 use rialto_types::id::{ClusterName, ServiceName, SpiffeId};
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::snapshot::WeightedBackend;
 use rialto_types::traffic::{LinkRates, Rates, ReportingGap, Series};
 
@@ -304,7 +305,7 @@ impl NameInterner {
 
     fn callers(&self) -> BTreeMap<usize, SpiffeId> {
         let callers = self.callers.borrow();
-        callers.iter().map(|(caller, number)| (*number, caller.clone())).collect()
+        callers.iter().map(|(caller, number)| (*number, caller.clone())).collect_tree()
     }
 }
 
@@ -312,7 +313,7 @@ fn resolve_names<N: Clone + Ord>(
     names: &[N],
     numbered: RateGroups<usize>,
 ) -> BTreeMap<N, Option<Rates>> {
-    numbered.into_rates().map(|(number, rates)| (names[number].clone(), rates)).collect()
+    numbered.into_rates().map(|(number, rates)| (names[number].clone(), rates)).collect_tree()
 }
 
 /// Whether the service is the flow's called service or its backend.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use rialto_control::traffic::MetricsWindow;
 use rialto_routing::outcome::Outcome;
 use rialto_types::error::Code;
+use rialto_types::ordered::SharedSort as _;
 use rialto_types::traffic::{CallStatus, TrafficCounts};
 use rialto_types::view::diagnosis::{StatusClass, StatusLine};
 
@@ -27,7 +28,7 @@ pub(super) fn status_lines(
 ) -> Vec<CodedLine> {
     let all = sum(window, span, &|_| true).into_iter();
     let mut frequent: Vec<_> = all.filter_map(|((_, it), count)| Some((count, it?))).collect();
-    frequent.sort_by_key(|(count, _)| std::cmp::Reverse(*count));
+    frequent.shared_sort_by_key(|(count, _)| std::cmp::Reverse(*count));
     frequent.truncate(limits::VIEW_STATUSES_MAX);
     let is_listed = |status: CallStatus| frequent.iter().any(|(_, known)| *known == status);
     let recent = sum(window, over, &is_listed);

@@ -6,6 +6,7 @@ use rialto_control::liveness::AgentReport;
 use rialto_control::state::State;
 use rialto_types::id::{ClusterName, ServiceName};
 use rialto_types::object::Kind;
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::view::Level;
 
 /// For each subset, whether each cluster that reports it has a healthy endpoint.
@@ -18,7 +19,8 @@ impl SubsetHealth {
             Some(ServiceName::new(it.metadata.namespace.clone()?, it.metadata.name.clone()))
         });
         let served = names.filter(|it| state.subset(it).is_some() && state.is_exported(it));
-        let mut all: BTreeMap<_, BTreeMap<_, _>> = served.map(|it| (it, BTreeMap::new())).collect();
+        let mut all: BTreeMap<_, BTreeMap<_, _>> =
+            served.map(|it| (it, BTreeMap::new())).collect_tree();
         for agent in agents.iter().take(if all.is_empty() { 0 } else { usize::MAX }) {
             for summary in &agent.health {
                 if let Some(clusters) = all.get_mut(&summary.service) {

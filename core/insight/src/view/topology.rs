@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use rialto_control::liveness::{EdgeCount, count_edges};
 use rialto_types::error::Problem;
 use rialto_types::id::{ClusterName, GatewayName, ServiceName};
+use rialto_types::ordered::SharedSort as _;
 use rialto_types::traffic::Rates;
 use rialto_types::view::services::ServiceRow;
 use rialto_types::view::topology::{
@@ -176,7 +177,7 @@ impl FederationView {
         let mut edges: Vec<TopologyEdge> = sums.into_iter().map(edge).collect();
         let requests =
             |edge: &TopologyEdge| edge.rates.as_ref().map(|rates| rates.requests_per_second);
-        edges.sort_by(|a, b| descending(requests(a), requests(b)));
+        edges.shared_sort_by(|a, b| descending(requests(a), requests(b)));
         let omitted = edges.len().saturating_sub(limits::VIEW_TOPOLOGY_EDGES_MAX);
         edges.truncate(limits::VIEW_TOPOLOGY_EDGES_MAX);
         (edges, u32::try_from(omitted).unwrap_or(u32::MAX))

@@ -26,6 +26,7 @@ mod pool;
 use std::collections::BTreeSet;
 
 use rialto_types::id::{ClusterName, InstanceId, ServiceName};
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::quota::WHOLE;
 use rialto_types::snapshot::{FallbackEntry, LimitEntry, LimitKey, Snapshot};
 
@@ -67,7 +68,7 @@ fn enforcing_clusters<'s>(
         std::iter::once(name).chain(backends)
     });
     let entries = served.filter_map(|name| snapshot.services.get(name));
-    entries.flat_map(|entry| entry.clusters.keys()).collect()
+    entries.flat_map(|entry| entry.clusters.keys()).collect_tree()
 }
 
 #[cfg(test)]

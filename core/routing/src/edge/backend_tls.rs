@@ -13,6 +13,7 @@ use rialto_types::edge::ConditionKind::{Accepted, ResolvedRefs};
 use rialto_types::edge::{Condition, ObjectName, ObjectRef, Reason};
 use rialto_types::id::ServiceName;
 use rialto_types::limits::BACKEND_TLS_BYTES_MAX;
+use rialto_types::ordered::SharedSort as _;
 use rialto_types::resource::service::ServicePort;
 
 use super::bundles::{self, BundleError};
@@ -29,7 +30,7 @@ pub struct TlsPolicies {
 
 impl TlsPolicies {
     pub fn compile(mut policies: Vec<&BackendTlsPolicy>, bundles: &CaBundles) -> Self {
-        policies.sort_by_key(|it| (it.meta.created_at, &it.meta.name));
+        policies.shared_sort_by_key(|it| (it.meta.created_at, &it.meta.name));
         let mut compiled = Self::default();
         let mut bytes_left = BACKEND_TLS_BYTES_MAX;
         for (index, policy) in policies.into_iter().enumerate() {

@@ -24,6 +24,7 @@ use rialto_types::edge::{
 };
 use rialto_types::id::ServiceName;
 use rialto_types::map::Map;
+use rialto_types::ordered::{CollectTree as _, SharedSort as _};
 
 use super::inputs::{EdgeInputs, PortsByService};
 use attach::{Attachment, Attachments, Candidate};
@@ -93,10 +94,11 @@ impl EdgeCompiler {
             .gateways
             .iter()
             .map(|it| (&it.meta.name, Draft::new(it, inputs, &grants, has_grpc)));
-        let mut drafts: BTreeMap<&ObjectName, Draft<'_>> = drafts.collect();
-        let sets = inputs.listener_sets.iter().map(|it| (&it.meta.name, &it.gateway)).collect();
+        let mut drafts: BTreeMap<&ObjectName, Draft<'_>> = drafts.collect_tree();
+        let sets =
+            inputs.listener_sets.iter().map(|it| (&it.meta.name, &it.gateway)).collect_tree();
         let mut oldest_first: Vec<&Arc<EdgeRoute>> = inputs.routes.iter().collect();
-        oldest_first.sort_by(|a, b| compare_age(a, b));
+        oldest_first.shared_sort_by(|a, b| compare_age(a, b));
         let mut changed = Vec::new();
         for route in oldest_first {
             let attachments = attach(route, self.routes.len(), &sets, &mut drafts, inputs);
@@ -122,9 +124,9 @@ impl EdgeCompiler {
         let is_invalid = |it: &BackendTarget| matches!(it, BackendTarget::Invalid { .. });
         let failing =
             routes.iter().filter(|it| it.rules.iter().all(|rule| rule.always_fails(is_invalid)));
-        let failing_routes = failing.map(|it| it.route.key()).collect();
+        let failing_routes = failing.map(|it| it.route.key()).collect_tree();
         EdgeCompilation {
-            gateways: gateways.collect(),
+            gateways: gateways.collect_tree(),
             routes: self.statuses.clone(),
             failing_routes,
         }
@@ -148,7 +150,7 @@ impl EdgeCompiler {
         }
         // The next comparison is cheap if it finds the same allocation.
         (self.services, self.imports) = (services.clone(), imports.clone());
-        self.routes.drain(..).map(|it| (Arc::as_ptr(&it.resolved.route), it)).collect()
+        self.routes.drain(..).map(|it| (Arc::as_ptr(&it.resolved.route), it)).collect_tree()
     }
 }
 
@@ -221,7 +223,7 @@ pub fn permitted_secrets(gateway: &Gateway, grants: &[ReferenceGrant]) -> BTreeS
     let listeners = gateway.spec.iter().flat_map(|spec| &spec.listeners);
     let for_backends = gateway.spec.iter().filter_map(|spec| spec.tls.client_certificate());
     let references = listeners.flat_map(listeners::certificate_refs).chain(for_backends);
-    references.filter_map(|it| listeners::permitted_secret(it, owner, &grants).ok()).collect()
+    references.filter_map(|it| listeners::permitted_secret(it, owner, &grants).ok()).collect_tree()
 }
 
 /// A Gateway while routes attach to it.
@@ -275,7 +277,7 @@ impl<'a> Draft<'a> {
         CompiledGateway {
             table: self.settings.clone().map(|settings| self.table(settings, routes)),
             status: GatewayStatus { conditions, listeners },
-            listener_sets: sets.collect(),
+            listener_sets: sets.collect_tree(),
         }
     }
 

@@ -7,6 +7,7 @@ use rialto_types::edge::{
 };
 use rialto_types::inventory::{EdgeStatus, GatewayRouteSummary, GatewaySummary};
 use rialto_types::limits::FINDING_TEXT_CHARS_MAX;
+use rialto_types::ordered::{CollectTree as _, SharedSort as _};
 
 use super::compile::{CompiledGateway, EdgeCompilation};
 
@@ -43,7 +44,7 @@ impl EdgeCompilation {
                 });
             }
         }
-        summaries.sort_by_key(|route| route.status == EdgeStatus::Accepted);
+        summaries.shared_sort_by_key(|route| route.status == EdgeStatus::Accepted);
         summaries
     }
 }
@@ -56,7 +57,7 @@ fn summarize_gateway(name: &ObjectName, compiled: &CompiledGateway) -> Option<Ga
         .find_map(|it| first_problem(&format!("listener {}: ", it.name), &it.conditions))
         .or_else(|| first_problem("", &status.conditions));
     let served = compiled.table.iter().flat_map(|table| &table.listeners);
-    let ports: BTreeSet<_> = served.map(|it| (it.port, protocol_name(it))).collect();
+    let ports: BTreeSet<_> = served.map(|it| (it.port, protocol_name(it))).collect_tree();
     Some(GatewaySummary {
         name: name.as_gateway()?,
         listeners: ports.into_iter().map(|(port, name)| format!("{name}:{port}")).collect(),

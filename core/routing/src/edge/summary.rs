@@ -7,6 +7,7 @@ use rialto_types::backend_tls::{TlsTable, Trust};
 use rialto_types::edge::{BackendTarget, ClientRules, EdgeListener, EdgeRule, EdgeTable};
 use rialto_types::id::ServiceName;
 use rialto_types::local_rules::{LocalRule, LocalRuleKind, LocalRules};
+use rialto_types::ordered::SharedSort as _;
 use rialto_types::text::abbreviate;
 
 use crate::limits;
@@ -15,7 +16,7 @@ use crate::limits;
 /// authorizer come first, because plans depend on them.
 pub fn summarize<'a>(tls: &TlsTable, edges: impl Iterator<Item = &'a EdgeTable>) -> LocalRules {
     let mut routes: Vec<LocalRule> = edges.flat_map(routes).collect();
-    routes.sort_by_key(|rule| rule.authorizer.is_none());
+    routes.shared_sort_by_key(|rule| rule.authorizer.is_none());
     let (mut counts, mut turns) = (BTreeMap::new(), BTreeMap::new());
     for rule in policies(tls).chain(routes) {
         let count: &mut usize = counts.entry(rule.namespace()).or_default();

@@ -11,6 +11,7 @@ use rialto_types::edge::{BackendTarget, EdgeBackend, EdgeTable};
 use rialto_types::error::Code;
 use rialto_types::id::{ClusterName, ServiceName};
 use rialto_types::local::{EndpointHealth, LocalTable};
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::resource::service::{AppProtocol, ServicePort};
 use rialto_types::snapshot::{Access, AccessEntry, ServiceEntry, Snapshot, UdpServicePort};
 
@@ -96,7 +97,7 @@ pub fn missing_imports<'a>(
     });
     imports
         .filter(|(name, port)| !snapshot.services.get(*name).is_some_and(|it| has_port(it, *port)))
-        .collect()
+        .collect_tree()
 }
 
 /// Whether a rule fails every call without this port of a ServiceImport.

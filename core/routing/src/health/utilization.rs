@@ -9,6 +9,7 @@ use std::time::Instant;
 
 use rialto_types::id::{ClusterName, ServiceName};
 use rialto_types::local::{EndpointHealth, LocalTable};
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::report::HealthSummary;
 use rialto_types::snapshot::Snapshot;
 
@@ -98,7 +99,7 @@ impl Health {
                     next.adjust(threshold, now);
                     (cluster.clone(), next)
                 });
-                self.utilizations.0.insert(name.clone(), clusters.collect());
+                self.utilizations.0.insert(name.clone(), clusters.collect_tree());
             }
         }
     }

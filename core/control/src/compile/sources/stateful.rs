@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use rialto_types::id::{ClusterName, EndpointName, VipKey};
+use rialto_types::ordered::{CollectTree as _, SharedSort as _};
 use rialto_types::resource::stateful::{ClusterPinning, EndpointAddresses, StatefulEntry};
 use rialto_types::snapshot::HeadlessEndpoint;
 
@@ -22,7 +23,7 @@ pub(super) fn endpoint_addresses(
         let gateway_ports = state.gateway_ports_of(&key, cluster);
         (name.clone(), EndpointAddresses { virtual_ips, gateway_ports })
     };
-    service.named_endpoints.iter().filter(|it| it.cluster != *cluster).map(addresses).collect()
+    service.named_endpoints.iter().filter(|it| it.cluster != *cluster).map(addresses).collect_tree()
 }
 
 pub(super) fn entry(service: &CompiledService, addresses: &ServiceAddresses) -> StatefulEntry {
@@ -64,7 +65,7 @@ pub(super) fn headless_endpoints(
             ..endpoint.clone()
         }));
     }
-    endpoints.sort();
+    endpoints.shared_sort();
     endpoints.dedup();
     endpoints
 }

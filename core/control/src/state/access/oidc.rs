@@ -5,6 +5,7 @@
 //! session's lock before it uses the token. None of these changes makes a revision.
 
 use rialto_types::id::Timestamp;
+use rialto_types::ordered::SharedSort as _;
 use rialto_types::rbac::UserInfo;
 use serde::{Deserialize, Serialize};
 
@@ -80,7 +81,7 @@ impl State {
     /// one user cannot sign the others out.
     fn evict_oidc_sessions(&mut self, actor: &str, now: Timestamp) {
         let mut newest_first: Vec<_> = self.oidc_sessions.iter().collect();
-        newest_first.sort_by_key(|(_, session)| std::cmp::Reverse(session.expires));
+        newest_first.shared_sort_by_key(|(_, session)| std::cmp::Reverse(session.expires));
         let mut own_count = 1;
         let mut total_count = 1;
         let mut evicted = Vec::new();

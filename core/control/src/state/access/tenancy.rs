@@ -5,6 +5,7 @@ use std::sync::{Arc, LazyLock};
 
 use rialto_types::id::{ResourceName, Timestamp};
 use rialto_types::object::{BuiltInRole, Key, Kind, Metadata, Permission, Resource, Spec};
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::rbac::{Location, Scope};
 use rialto_types::resource::spec::Reference;
 use rialto_types::resource::tenancy::ApiTokenSpec;
@@ -34,13 +35,13 @@ pub fn role_permissions(state: &State, name: &ResourceName) -> Option<Arc<BTreeS
     }
     let key = Key { kind: Kind::Role, namespace: None, name: name.clone() };
     let Spec::Role(spec) = &state.resource(&key)?.spec else { return None };
-    Some(Arc::new(spec.permissions().collect()))
+    Some(Arc::new(spec.permissions().collect_tree()))
 }
 
 /// Computed once, because every request and every event of a watch is authorized with them.
 pub(crate) fn built_in_permissions(role: BuiltInRole) -> Arc<BTreeSet<Permission>> {
     static ROLES: LazyLock<Vec<(BuiltInRole, Arc<BTreeSet<Permission>>)>> = LazyLock::new(|| {
-        BuiltInRole::ALL.map(|role| (role, Arc::new(role.permissions().collect()))).into()
+        BuiltInRole::ALL.map(|role| (role, Arc::new(role.permissions().collect_tree()))).into()
     });
     Arc::clone(&ROLES.iter().find(|(known, _)| *known == role).expect("every role is listed").1)
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rialto_types::id::{Namespace, NamespacePattern, ResourceName};
 use rialto_types::object::{Key, Kind, Resource, Spec};
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::rbac::Scope;
 use rialto_types::resource::policy::{GuardrailSpec, WorkspaceSpec};
 use rialto_types::resource::spec::Reference;
@@ -88,8 +89,9 @@ impl State {
     }
 
     fn applied_guardrails(&self) -> AppliedGuardrails {
-        let namespaces: BTreeSet<&Namespace> = self.services().map(|it| &it.namespace).collect();
-        namespaces.into_iter().map(|it| (it.clone(), self.guardrail_names(it))).collect()
+        let namespaces: BTreeSet<&Namespace> =
+            self.services().map(|it| &it.namespace).collect_tree();
+        namespaces.into_iter().map(|it| (it.clone(), self.guardrail_names(it))).collect_tree()
     }
 
     /// The names of the Guardrails that apply in a namespace, the widest first.
@@ -108,7 +110,7 @@ impl State {
     pub(crate) fn check_workspace(&self, workspace: &Resource) -> Result<(), ApplyError> {
         let Spec::Workspace(spec) = &workspace.spec else { return Ok(()) };
         let key = workspace.key();
-        let wide: BTreeSet<_> = spec.namespaces.iter().filter(|it| !it.is_exact()).collect();
+        let wide: BTreeSet<_> = spec.namespaces.iter().filter(|it| !it.is_exact()).collect_tree();
         let mut seen = BTreeSet::new();
         for (at, pattern) in spec.namespaces.iter().enumerate() {
             let field = || format!("spec.namespaces[{at}]");

@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rialto_types::id::{ClusterName, Namespace, ServiceName};
 use rialto_types::object::{Key, Kind, Permission, Spec};
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::rbac::{Location, Scope, Subject, Verb};
 use rialto_types::resource::spec::Reference;
 
@@ -60,11 +61,11 @@ impl State {
     pub fn refused_namespaces(&self, cluster: &ClusterName) -> BTreeSet<&Namespace> {
         let record = self.clusters.get(cluster).filter(|_| self.has_export_grants(cluster));
         let services = || record.into_iter().flat_map(|record| record.services.keys());
-        let mut barred: BTreeSet<&Namespace> = services().map(|it| &it.namespace).collect();
+        let mut barred: BTreeSet<&Namespace> = services().map(|it| &it.namespace).collect_tree();
         barred.retain(|namespace| !self.may_export(cluster, namespace));
         let outside = services().filter(|service| barred.contains(&service.namespace));
         let refused = outside.filter(|service| self.refused_exports(service).contains(cluster));
-        refused.map(|service| &service.namespace).collect()
+        refused.map(|service| &service.namespace).collect_tree()
     }
 
     /// What this state's grants say about the clusters and services of `copy`.
@@ -72,11 +73,11 @@ impl State {
         let restricted = copy.clusters.iter().filter(|(name, _)| self.has_export_grants(name));
         let barred = restricted.map(|(cluster, record)| {
             let used: BTreeSet<&Namespace> =
-                record.services.keys().map(|it| &it.namespace).collect();
+                record.services.keys().map(|it| &it.namespace).collect_tree();
             let barred = used.into_iter().filter(|it| !self.may_export(cluster, it));
-            (cluster.clone(), barred.cloned().collect())
+            (cluster.clone(), barred.cloned().collect_tree())
         });
-        barred.collect()
+        barred.collect_tree()
     }
 
     pub(crate) fn ungranted(&self) -> Ungranted {

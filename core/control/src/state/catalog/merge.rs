@@ -11,6 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU16;
 
 use rialto_types::id::{ClusterName, Timestamp};
+use rialto_types::ordered::{CollectTree as _, SharedSort as _};
 use rialto_types::report::ReportedService;
 use rialto_types::resource::direct_access::DirectAccessDenial;
 use rialto_types::resource::import::{
@@ -115,7 +116,7 @@ impl Definition {
 
     pub(crate) fn port_numbers(&self) -> BTreeSet<u16> {
         let tcp = self.ports.iter().map(|port| port.port);
-        tcp.chain(self.udp_clusters.keys().copied()).map(NonZeroU16::get).collect()
+        tcp.chain(self.udp_clusters.keys().copied()).map(NonZeroU16::get).collect_tree()
     }
 
     pub fn conflict_texts(&self) -> Vec<String> {
@@ -124,7 +125,7 @@ impl Definition {
 }
 
 pub(crate) fn merge(mut exports: Vec<ClusterExport<'_>>) -> Definition {
-    exports.sort_by_key(|export| (export.since, export.cluster));
+    exports.shared_sort_by_key(|export| (export.since, export.cluster));
     exports.dedup_by_key(|export| export.cluster);
     let mut merged = Definition::default();
     let Some(oldest) = exports.first().cloned() else { return merged };
@@ -172,14 +173,14 @@ pub(crate) fn merge(mut exports: Vec<ClusterExport<'_>>) -> Definition {
             }
         }
         let mut numbers: Vec<u16> = tcp.iter().map(|port| port.port.get()).collect();
-        numbers.sort_unstable();
+        numbers.shared_sort();
         merged.clusters.insert(cluster.clone(), numbers);
         merged.endpoints.extend(export.service.headless.iter().flatten().cloned());
     }
     merged.properties.ports = accepted.into_iter().map(|(port, _)| port).collect();
     merged.partial_ports = partial_ports(&merged);
-    merged.ports.sort_by_key(|port| port.port);
-    merged.endpoints.sort();
+    merged.ports.shared_sort_by_key(|port| port.port);
+    merged.endpoints.shared_sort();
     merged.endpoints.dedup();
     merged
 }
@@ -192,7 +193,7 @@ fn merge_options(exports: &[ClusterExport<'_>], merged: &mut Definition) {
     merged.endpoint_ip_clusters = asking.map(|export| export.cluster.clone()).collect();
     let denial =
         |it: &ClusterExport<'_>| Some((it.cluster.clone(), it.options.deny_direct.clone()?));
-    merged.deny_direct = exports.iter().filter_map(denial).collect();
+    merged.deny_direct = exports.iter().filter_map(denial).collect_tree();
 }
 
 fn partial_ports(merged: &Definition) -> Vec<Conflict> {

@@ -5,6 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use rialto_types::id::{ClusterName, Namespace, Revision, ServiceName, VipKey};
 use rialto_types::map::Map;
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::report::{ReportChange, ReportedService};
 use rialto_types::resource::cluster::GatewayAddress;
 use rialto_types::resource::service::ServicePort;
@@ -138,7 +139,7 @@ fn check_report_order(record: &ClusterRecord, report: &ReportChange) -> Result<(
 
 fn resolve(record: &ClusterRecord, report: ReportChange) -> Result<ResolvedReport, ApplyError> {
     let namespaces = report.namespaces.map(|namespaces| {
-        let sorted: BTreeSet<Namespace> = namespaces.into_iter().collect();
+        let sorted: BTreeSet<Namespace> = namespaces.into_iter().collect_tree();
         sorted.into_iter().collect()
     });
     let removals: BTreeSet<ServiceName> = match report.base {

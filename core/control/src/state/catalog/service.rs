@@ -8,6 +8,7 @@ use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, ServiceName, Timestamp, VipKey};
 use rialto_types::map::Map;
 use rialto_types::object::{Document, Key, Kind, Metadata, Resource, Spec};
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::resource::api_source::ApiSource;
 use rialto_types::resource::cluster::ClusterSpec;
 use rialto_types::resource::direct_access::DirectAccessStatus;
@@ -27,7 +28,7 @@ impl State {
         let mut status = self.status_without_addresses(service)?;
         if !status.headless && status.clusters.values().any(|it| it.exported) {
             let addresses = self.vips.keys().map(|it| (it.clone(), self.virtual_ips(service, it)));
-            status.virtual_ips = addresses.filter(|(_, it)| !it.is_empty()).collect();
+            status.virtual_ips = addresses.filter(|(_, it)| !it.is_empty()).collect_tree();
         }
         Some(status)
     }
@@ -54,7 +55,7 @@ impl State {
             };
             (cluster.clone(), inside)
         });
-        let clusters = clusters.collect();
+        let clusters = clusters.collect_tree();
         let mut conflicts = definition.conflict_texts();
         let crowded = self.vips.iter().filter(|(_, table)| table.waiting().next().is_some());
         let crowded = crowded.filter(|(cluster, _)| self.is_waiting_for_vip(service, cluster));
@@ -189,7 +190,7 @@ impl State {
         let exports = self.exports(service);
         let holders = self.holders_of(service);
         let mut owners: BTreeMap<&ClusterName, Option<Owner>> =
-            holders.map(|cluster| (cluster, None)).collect();
+            holders.map(|cluster| (cluster, None)).collect_tree();
         for export in &exports {
             owners.insert(export.cluster, Some(export.owner.clone()));
         }
@@ -235,7 +236,7 @@ impl State {
     /// The API sources of a cluster's exports, by service.
     pub fn api_sources(&self, cluster: &ClusterName) -> BTreeMap<ServiceName, ApiSource> {
         let services = self.clusters.get(cluster).into_iter().flat_map(|it| it.services.keys());
-        services.filter_map(|it| Some((it.clone(), self.api_source(it, cluster)?))).collect()
+        services.filter_map(|it| Some((it.clone(), self.api_source(it, cluster)?))).collect_tree()
     }
 
     /// The clusters that would export a service if a grant covered its namespace.
@@ -370,7 +371,7 @@ impl State {
         }
         let specs: BTreeMap<ClusterName, ClusterSpec> = {
             let spec = |name: &ClusterName| Some((name.clone(), self.cluster_spec(name)?.clone()));
-            self.vips.keys().filter_map(spec).collect()
+            self.vips.keys().filter_map(spec).collect_tree()
         };
         let changed = due.into_iter().filter(|it| self.reconcile_addresses(it, &specs, now));
         changed.collect::<BTreeSet<_>>().into_iter()

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rialto_types::id::{ClusterName, EndpointName, ServiceName, Timestamp, VipKey};
 use rialto_types::object::Spec;
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::resource::stateful::{ClusterPinning, NamedEndpointStatus, StatefulStatus};
 use rialto_types::snapshot::HeadlessEndpoint;
 use serde::{Deserialize, Serialize};
@@ -147,7 +148,8 @@ impl State {
         let status = |name: &EndpointName| {
             let key = VipKey::endpoint(service, name);
             let addresses = self.vips.keys().map(|it| (it.clone(), self.virtual_ips_of(&key, it)));
-            let virtual_ips = addresses.filter(|(_, addresses)| !addresses.is_empty()).collect();
+            let virtual_ips =
+                addresses.filter(|(_, addresses)| !addresses.is_empty()).collect_tree();
             NamedEndpointStatus { name: name.clone(), ready: ready.contains(name), virtual_ips }
         };
         // A restricted copy of the state lacks the clusters that its reader may not see.
@@ -205,7 +207,7 @@ impl State {
 fn ready_endpoints(definition: &Definition) -> BTreeSet<EndpointName> {
     let endpoints = definition.endpoints.iter();
     let asked = endpoints.filter(|it| definition.endpoint_ip_clusters.contains(&it.cluster));
-    asked.filter_map(HeadlessEndpoint::name).collect()
+    asked.filter_map(HeadlessEndpoint::name).collect_tree()
 }
 
 /// One service must not use up the gateway ports that all services of a cluster share.

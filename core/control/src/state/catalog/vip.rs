@@ -10,6 +10,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use rialto_types::id::{ClusterName, ServiceName, Timestamp, VipKey};
 use rialto_types::map::Map;
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::resource::cluster::ClusterSpec;
 use serde::{Deserialize, Serialize};
 
@@ -120,7 +121,7 @@ impl Allocator<PortKey> {
             let offset = u16::try_from(binding.number - 1).expect("a number is below the bound");
             limits::GATEWAY_PORT_FIRST + offset
         };
-        bound.map(|(key, binding)| (key.port, port(binding))).collect()
+        bound.map(|(key, binding)| (key.port, port(binding))).collect_tree()
     }
 
     /// Whether a port of the service, or of one of its endpoints, waits for a gateway port.

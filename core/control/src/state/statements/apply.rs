@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use rialto_types::id::{ClusterName, ResourceName, ServiceName};
 use rialto_types::object::{Key, Kind, Spec};
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::resource::policy::{
     AccessAction, AccessMode, AccessPolicySpec, AccessRule, TargetRef,
 };
@@ -40,7 +41,7 @@ impl State {
         // An agent that reports is connected, so its policies must restrict at once.
         let was_silent = self.statements.silent.remove(cluster);
         let mut effects = Vec::new();
-        let restated: BTreeSet<&Key> = change.stated.iter().map(|it| &it.key).collect();
+        let restated: BTreeSet<&Key> = change.stated.iter().map(|it| &it.key).collect_tree();
         for key in change.withdrawn.iter().filter(|key| !restated.contains(key)) {
             let mut record = self.statements.record(key);
             let created_at = record.claims.get(cluster).map(|it| it.statement.source.created_at);
@@ -300,7 +301,7 @@ fn targets_of(statement: &Statement) -> Vec<ServiceName> {
 /// The policy that denies every call to the targets of an invalid AccessPolicy.
 pub(super) fn denial_of(statement: &Statement) -> Option<Spec> {
     let names: BTreeSet<ResourceName> =
-        targets_of(statement).into_iter().map(|service| service.name).collect();
+        targets_of(statement).into_iter().map(|service| service.name).collect_tree();
     let target =
         |name| TargetRef { group: RefGroup::Multicluster, kind: RefKind::ServiceImport, name };
     (!names.is_empty()).then(|| {

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use rialto_types::id::{ClusterName, ResourceName};
 use rialto_types::object::{Key, Kind};
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::resource::statement::{Statement, StatementContent};
 
 use super::{Claim, Statements, resource_of};
@@ -71,7 +72,7 @@ impl State {
             changed.extend(waiting.keys());
         }
         let workspaces: BTreeSet<_> =
-            changed.iter().map(|it| self.workspace_of(it).cloned()).collect();
+            changed.iter().map(|it| self.workspace_of(it).cloned()).collect_tree();
         for workspace in workspaces {
             let unowned =
                 || waiting.keys().filter(|it| !self.is_owned(it)).map(Into::into).collect();

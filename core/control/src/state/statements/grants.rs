@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rialto_types::id::{ClusterName, Namespace};
 use rialto_types::object::{Key, Kind};
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::rbac::{Location, Scope};
 
 use super::{StatedObject, is_restrictive};
@@ -34,7 +35,7 @@ impl State {
             .iter()
             .any(|it| matches!(it.key.kind, Kind::RoleBinding | Kind::Role | Kind::Workspace));
         let stated = effect.touched.iter().filter(|key| self.statements.objects.contains_key(*key));
-        let mut keys: BTreeSet<Key> = stated.cloned().collect();
+        let mut keys: BTreeSet<Key> = stated.cloned().collect_tree();
         let mut orphaned: BTreeSet<Key> = BTreeSet::new();
         for cluster in self.statements.by_cluster.clone().keys() {
             if has_changed_grants || !self.clusters.contains_key(cluster) {

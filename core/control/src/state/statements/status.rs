@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use rialto_types::id::{ClusterName, Revision, ServiceName};
 use rialto_types::object::{Category, Key, Kind, Resource, Spec};
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::resource::statement::{StatementStatus, StatementVerdict};
 use serde_json::Value;
 
@@ -204,7 +205,7 @@ impl State {
 fn first_difference(field: &str, one: &Value, other: &Value) -> String {
     let inner = match (one, other) {
         (Value::Object(left), Value::Object(right)) => {
-            let names: BTreeSet<&String> = left.keys().chain(right.keys()).collect();
+            let names: BTreeSet<&String> = left.keys().chain(right.keys()).collect_tree();
             let mut names = names.into_iter().map(String::as_str);
             let name = names.find(|name| one[*name] != other[*name]);
             name.map(|name| first_difference(&format!("{field}.{name}"), &one[name], &other[name]))

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use rialto_types::id::{ClusterName, ResourceName, Revision, ServiceName, Timestamp};
 use rialto_types::object::{Document, Key, Resource};
+use rialto_types::ordered::{CollectTree as _, SharedSort as _};
 use rialto_types::resource::rollout::{RolloutControl, RolloutPhase, RolloutPlan};
 use rialto_types::resource::route::BackendRef;
 use serde::{Deserialize, Serialize};
@@ -129,7 +130,7 @@ pub(super) fn is_same_backend(one: &BackendRef, other: &BackendRef) -> bool {
 }
 
 fn weights_by_name(backends: &[BackendRef]) -> BTreeMap<ResourceName, u32> {
-    backends.iter().map(|backend| (backend.shift_name(), backend.weight)).collect()
+    backends.iter().map(|backend| (backend.shift_name(), backend.weight)).collect_tree()
 }
 
 impl State {
@@ -423,7 +424,7 @@ fn active_weights(backends: &[BackendRef]) -> Vec<(&ResourceName, Option<&Cluste
     let serving = backends.iter().filter(|backend| backend.weight > 0);
     let mut serving: Vec<_> =
         serving.map(|it| (&it.name, it.cluster.as_ref(), it.weight)).collect();
-    serving.sort();
+    serving.shared_sort();
     serving
 }
 

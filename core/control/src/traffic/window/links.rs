@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rialto_types::id::{ClusterName, InstanceId};
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::traffic::LinkRates;
 
 use super::GatewayWindow;
@@ -44,7 +45,7 @@ impl GatewayWindow {
 
     /// One sum for each of `links`; `None` if no report is that recent.
     fn sum_packets(&self, links: &[PackedLink], over: Duration) -> Vec<Option<PacketCounts>> {
-        let places: BTreeMap<_, usize> = links.iter().map(peer).zip(0..).collect();
+        let places: BTreeMap<_, usize> = links.iter().map(peer).zip(0..).collect_tree();
         let mut sums: Vec<Option<PacketCounts>> = vec![None; links.len()];
         for aged in self.intervals_within(over) {
             for (at, link) in aged.interval.links.iter().enumerate() {

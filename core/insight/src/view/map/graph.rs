@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rialto_control::liveness::count_edges;
 use rialto_types::id::{ClusterName, Namespace, ServiceName};
+use rialto_types::ordered::SharedSort as _;
 use rialto_types::traffic::Rates;
 use rialto_types::view::map::{MapDetail, MapEdge, MapNode, MapNodeKind};
 use rialto_types::view::topology::ClusterLink;
@@ -91,7 +92,9 @@ impl<'a> Graph<'a> {
     pub(super) fn draw(&self, links: &[ClusterLink]) -> Drawing {
         let mut nodes: Vec<MapNode> =
             self.selected.iter().map(|(key, totals)| self.node(key, totals)).collect();
-        nodes.sort_by_key(|node| (node_severity(node), rank(Level::Healthy, node.rates.as_ref())));
+        nodes.shared_sort_by_key(|node| {
+            (node_severity(node), rank(Level::Healthy, node.rates.as_ref()))
+        });
         let nodes_omitted = truncate(&mut nodes, limits::MAP_NODES_MAX);
         let mut shown: BTreeSet<String> = nodes.iter().map(|node| node.id.clone()).collect();
         let mut room = limits::MAP_NEIGHBOURS_MAX;
@@ -115,7 +118,7 @@ impl<'a> Graph<'a> {
             edges.push(edge);
         }
         // Traffic decides what is kept but not where, so that nodes stay in their places.
-        nodes.sort_by_key(|it| {
+        nodes.shared_sort_by_key(|it| {
             (it.is_neighbour, it.level.map_or(Reverse(0), severity), it.id.clone())
         });
         Drawing { nodes, nodes_omitted, edges, edges_omitted }
@@ -284,7 +287,7 @@ impl<'a> Graph<'a> {
             edge([from.clone(), to.clone()], totals.assess(), &totals.sum.rates)
         });
         let mut edges: Vec<([NodeKey; 2], MapEdge)> = calls.collect();
-        edges.sort_by_key(|(_, edge)| rank(edge.level, edge.rates.as_ref()));
+        edges.shared_sort_by_key(|(_, edge)| rank(edge.level, edge.rates.as_ref()));
         edges
     }
 }

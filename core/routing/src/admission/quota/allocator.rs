@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Instant;
 
+use rialto_types::ordered::{CollectTree as _, SharedSort as _};
 use rialto_types::quota::{Demand, Demands, Quota, QuotaRound, QuotaShare, QuotaShares, WHOLE};
 
 use super::equal_share;
@@ -61,7 +62,7 @@ impl QuotaAllocator {
     pub fn handle_report(&mut self, gateway: GatewayKey, mut report: DemandReport) {
         report.demands.demands.truncate(limits::QUOTAS_MAX);
         report.demands.pooled.truncate(limits::QUOTAS_MAX);
-        report.demands.demands.sort_unstable_by(|one, other| one.quota.cmp(&other.quota));
+        report.demands.demands.shared_sort_by(|one, other| one.quota.cmp(&other.quota));
         let lease = self.gateways.entry(gateway);
         let lease = lease
             .or_insert_with(|| GatewayLease { report: report.clone(), unacked: VecDeque::new() });
@@ -80,7 +81,7 @@ impl QuotaAllocator {
         };
         self.gateways.retain(|_, lease| is_leased(lease));
         let demands = self.gateways.values().flat_map(|lease| &lease.report.demands.demands);
-        let quotas: BTreeSet<Quota> = demands.map(|demand| demand.quota.clone()).collect();
+        let quotas: BTreeSet<Quota> = demands.map(|demand| demand.quota.clone()).collect_tree();
         let mut allocated: BTreeMap<GatewayKey, QuotaShares> = BTreeMap::new();
         for quota in quotas {
             for (gateway, part) in self.shares_of(&quota, now) {
@@ -201,7 +202,7 @@ fn shares_by_demand(free: u64, claims: &[QuotaClaim]) -> Vec<u64> {
 /// then move to any gateway at any time, as it does when another gateway restarts.
 fn raise_lowest(parts: Vec<u64>, free: u64) -> Vec<u64> {
     let mut descending = parts.clone();
-    descending.sort_unstable_by(|one, other| other.cmp(one));
+    descending.shared_sort_by(|one, other| other.cmp(one));
     let mut left = free;
     let mut count = descending.len() as u64;
     for part in descending {

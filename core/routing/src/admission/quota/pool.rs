@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use rialto_types::id::ClusterName;
+use rialto_types::ordered::{CollectTree as _, SharedSort as _};
 use rialto_types::quota::{PoolDemand, PoolShare, Quota, WHOLE};
 use rialto_types::snapshot::LimitEntry;
 
@@ -75,7 +76,7 @@ impl PooledLimit {
     pub(super) fn handle_share(&mut self, share: &PoolShare, now: Instant) {
         let bounded = |part: u32| part.clamp(1, WHOLE);
         let keys = share.keys.iter().map(|(key, part)| (*key, bounded(*part)));
-        self.set_shares(bounded(share.default), keys.collect(), now);
+        self.set_shares(bounded(share.default), keys.collect_tree(), now);
         self.expires = now + limits::LEASE;
     }
 
@@ -103,7 +104,7 @@ impl PooledLimit {
         let parts = self.demand.iter().map(|(key, demand)| (*key, to_millionths(*demand)));
         let mut keys: Vec<_> =
             parts.filter(|(_, part)| *part >= limits::QUOTA_DEMAND_MIN).collect();
-        keys.sort_by_key(|(_, part)| Reverse(*part));
+        keys.shared_sort_by_key(|(_, part)| Reverse(*part));
         let room = room.min(limits::QUOTA_KEYS_MAX);
         let truncated = keys.get(room).is_some_and(|(_, part)| *part > equal);
         keys.truncate(room);
@@ -201,7 +202,7 @@ fn divide_pool(demands: &[&PoolDemand], free: u32, equal: u32) -> Vec<PoolShare>
     let is_truncated = demands.iter().any(|demand| demand.truncated)
         || buckets.get(limits::QUOTA_KEYS_MAX).is_some_and(is_over);
     buckets.truncate(limits::QUOTA_KEYS_MAX);
-    buckets.iter_mut().for_each(|(_, asks)| asks.sort_unstable());
+    buckets.iter_mut().for_each(|(_, asks)| asks.shared_sort());
 
     let default = if is_truncated { equal } else { free.max(equal) };
     let share_of = |(gateway, demand): (usize, &&PoolDemand)| {

@@ -7,6 +7,7 @@ use rialto_types::edge::{
     ListenerSettings, ObjectName, ObjectRef, Reason, SettingError,
 };
 use rialto_types::id::Namespace;
+use rialto_types::ordered::CollectTree as _;
 
 use crate::edge::inputs::EdgeInputs;
 
@@ -33,7 +34,7 @@ pub(super) fn resolve(
         Ok(spec) => spec,
         Err(rejection) => return (None, Some(rejection)),
     };
-    let listeners = spec.listeners.iter().map(|it| it.name.as_str()).collect();
+    let listeners = spec.listeners.iter().map(|it| it.name.as_str()).collect_tree();
     let mut reader = SettingsReader { listeners, ..SettingsReader::default() };
     if let Some(reference) = &spec.infrastructure.parameters_ref {
         match parameters(reference, &gateway.meta.name.namespace, inputs) {

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use rialto_types::id::ClusterName;
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::resource::import::{Conflict, ConflictReason, ImportProperties, IpFamily};
 
 use super::ClusterExport;
@@ -117,5 +118,5 @@ fn differences(
 }
 
 fn families(traits: &ImportProperties) -> BTreeSet<IpFamily> {
-    traits.ip_families.iter().copied().collect()
+    traits.ip_families.iter().copied().collect_tree()
 }

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use rialto_types::id::{ClusterName, ResourceName, ServiceName};
 use rialto_types::object::{Key, Kind, Resource};
+use rialto_types::ordered::{CollectTree as _, SharedSort as _};
 use rialto_types::resource::route::{BackendRef, HEADER_SHIFT_RULE, HttpMatch};
 use serde::{Deserialize, Serialize};
 
@@ -53,7 +54,7 @@ pub(super) fn select_moved(service: &ServiceName, routes: &[&Resource]) -> Optio
     if routes.is_empty() {
         return Some(Selection::default());
     }
-    rules.sort_by_key(|rule| (rule.scope != MatchScope::Everything, rule.id.route.kind));
+    rules.shared_sort_by_key(|rule| (rule.scope != MatchScope::Everything, rule.id.route.kind));
     let default = rules.iter().find(|rule| !rule.is_pinned())?.clone();
     rules.retain(|rule| rule.id == default.id || !rule.active_backends().is_empty());
     let (moved, unmoved): (Vec<ShiftRule>, Vec<ShiftRule>) =
@@ -139,7 +140,7 @@ impl ShiftRule {
     /// The backends that get traffic.
     fn active_backends(&self) -> BTreeSet<(&ResourceName, Option<&ClusterName>)> {
         let serving = self.backends.iter().filter(|backend| backend.weight > 0);
-        serving.map(|backend| (&backend.name, backend.cluster.as_ref())).collect()
+        serving.map(|backend| (&backend.name, backend.cluster.as_ref())).collect_tree()
     }
 
     /// Whether it gives some callers a backend of their own, such as a preview for testers.

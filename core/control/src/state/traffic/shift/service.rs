@@ -6,6 +6,7 @@ use std::num::NonZeroU16;
 use rialto_types::format::Format;
 use rialto_types::id::{ResourceName, ServiceName};
 use rialto_types::object::{Key, Kind, Resource};
+use rialto_types::ordered::CollectTree as _;
 use rialto_types::resource::route::BackendRef;
 use rialto_types::resource::service::{AppProtocol, ServicePort};
 use rialto_types::resource::spec::Reference;
@@ -103,7 +104,7 @@ impl State {
         at: ApplyContext,
     ) -> Result<Effect, ApplyError> {
         let weights = backends.iter().map(|backend| (backend.shift_name(), backend.weight));
-        let weights: BTreeMap<ResourceName, u32> = weights.collect();
+        let weights: BTreeMap<ResourceName, u32> = weights.collect_tree();
         check_weights(parent, &weights)?;
         let plan = self.plan_shift(parent, backends)?;
         let changes =

@@ -4,6 +4,7 @@
 use rialto_types::error::Problem;
 use rialto_types::id::{ResourceName, ServiceName};
 use rialto_types::object::{Resource, Spec};
+use rialto_types::ordered::SharedSort as _;
 use rialto_types::resource::route::{BackendRef, HEADER_SHIFT_RULE, HttpRule};
 use rialto_types::resource::spec::ResourceSpec;
 
@@ -77,7 +78,7 @@ pub(crate) fn carry_over(before: &Spec, current: &Resource, route: &mut Resource
 
 fn weights(backends: &[BackendRef]) -> Vec<(ResourceName, u32)> {
     let mut weights: Vec<_> = backends.iter().map(|it| (it.shift_name(), it.weight)).collect();
-    weights.sort();
+    weights.shared_sort();
     weights
 }
 
