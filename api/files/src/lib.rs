@@ -11,6 +11,7 @@ pub mod edge;
 mod limits;
 mod located;
 mod spaces;
+pub mod workloads;
 mod yaml;
 
 pub use located::{InputError, LineColumn, Located, YamlField, YamlNode};

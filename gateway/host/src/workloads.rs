@@ -6,13 +6,11 @@ use std::path::Path;
 
 use anyhow::{Context as _, bail, ensure};
 use nix::unistd::User;
-use rialto_files::Booleans;
+use rialto_files::workloads::{CallerItem, PortItem, ServiceItem};
 use rialto_types::fleet::HostService;
-use rialto_types::id::{AccountName, Namespace, PortName, ResourceName, ServiceName};
-use rialto_types::labels::Labels;
+use rialto_types::id::ServiceName;
 use rialto_types::local::LocalCaller;
 use rialto_types::resource::service::{AppProtocol, ServicePort};
-use serde::Deserialize;
 
 use crate::limits;
 
@@ -23,43 +21,6 @@ pub struct Workloads {
     pub(crate) services: BTreeMap<ServiceName, HostService>,
     /// A package may create them after the host has joined.
     pub(crate) unknown_users: Vec<String>,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct WorkloadsFile {
-    callers: Option<Vec<CallerItem>>,
-    services: Option<Vec<ServiceItem>>,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct CallerItem {
-    user: String,
-    namespace: Namespace,
-    account: AccountName,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct ServiceItem {
-    namespace: Namespace,
-    name: ResourceName,
-    #[serde(default)]
-    export: bool,
-    #[serde(default)]
-    labels: Labels,
-    ports: Vec<PortItem>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct PortItem {
-    name: Option<PortName>,
-    port: NonZeroU16,
-    target_port: Option<NonZeroU16>,
-    #[serde(default)]
-    protocol: AppProtocol,
 }
 
 impl Workloads {
@@ -76,7 +37,7 @@ impl Workloads {
     }
 
     fn parse(text: &str) -> anyhow::Result<Self> {
-        let file: Option<WorkloadsFile> = rialto_files::deserialize(text, Booleans::Lenient)?;
+        let file = rialto_files::workloads::parse(text)?;
         // An editor empties a file before it writes it.
         let file = file.context("it is empty; write `services: []` to have none")?;
         let mut workloads = Self::default();
