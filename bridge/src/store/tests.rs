@@ -146,6 +146,7 @@ fn kept(format: &str) -> PathBuf {
 /// that join, are revoked or forgotten, zones, prices, boundaries and balancing by load.
 /// Format 9, ecosystem: subsets, a fault by header, Dubbo and Thrift ports, a filter and APIs.
 /// Format 9, staged: staged changes that pass, halt, revert or are stopped, and an exact undo.
+/// Format 10 stores nothing new: two clusters, and a route that is changed.
 /// `history.json` is the history that the release reported.
 #[tokio::test]
 async fn data_from_earlier_releases_is_read_and_reencoded_identically() {
@@ -170,6 +171,7 @@ async fn data_from_earlier_releases_is_read_and_reencoded_identically() {
         ("format-9-fleets", 1, 28),
         ("format-9-ecosystem", 1, 19),
         ("format-9-staged", 1, 39),
+        ("format-10", 1, 18),
     ];
     for (format, member, applied) in dirs {
         let dir = stored(format);
