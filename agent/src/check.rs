@@ -1,18 +1,18 @@
 //! Active health checks: probes endpoints on the schedule of `routing::health` and reports changes.
 //!
-//! One task owns all checks. When too many probes are running, a due probe waits for a free slot
-//! before its timeout starts. An overloaded agent therefore never mistakes its own delay for the
-//! endpoint's.
+//! One task owns all checks. When too many probes are running, a due probe waits for a free slot.
+//! Each probe has its own timeout, which passes only while the agent runs. An overloaded agent
+//! therefore checks less often, but never mistakes its own delay for the endpoint's.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use rialto_routing::health::{ActiveHealthCheck, check};
-use rialto_types::duration;
 use rialto_types::local::EndpointHealth;
 use rialto_types::usage::EndpointUsage;
 use rialto_wire::endpoint_tls::EndpointConnector;
+use rialto_wire::starvation;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{AbortHandle, JoinSet};
 
@@ -53,8 +53,6 @@ pub async fn run(mut targets: watch::Receiver<CheckTargets>, results: mpsc::Send
         }
         let due = checker.poll_timeout();
         tokio::select! {
-            // After a stall, handle finished probes before their timeouts.
-            biased;
             changed = targets.changed() => {
                 let Ok(()) = changed else { return };
                 let next = targets.borrow_and_update().clone();
@@ -79,8 +77,6 @@ struct ProbeResult {
 struct Checker {
     entries: BTreeMap<CheckTarget, CheckEntry>,
     due: BTreeSet<(Instant, CheckTarget)>,
-    /// Due probes that wait for a free slot.
-    queued: VecDeque<CheckTarget>,
     probes: JoinSet<ProbeResult>,
     probe_number: u64,
     connector: EndpointConnector,
@@ -90,8 +86,6 @@ struct Checker {
 struct CheckEntry {
     spec: HealthCheckSpec,
     check: ActiveHealthCheck,
-    /// This entry's key in `Checker::due`.
-    due: Instant,
     running: Option<(u64, AbortHandle)>,
     /// Why the last failed probe failed.
     last_error: String,
@@ -106,7 +100,9 @@ impl Checker {
         self.entries.retain(|target, entry| {
             let stays = targets.get(target) == Some(&entry.spec);
             if !stays {
-                due.remove(&(entry.due, target.clone()));
+                if let Some(at) = entry.check.poll_timeout() {
+                    due.remove(&(at, target.clone()));
+                }
                 entry.abort_probe();
             }
             stays
@@ -121,14 +117,12 @@ impl Checker {
             offset += limits::CHECK_SPACING;
             let config = check::Config {
                 interval: spec.interval,
-                timeout: spec.timeout,
                 rise: spec.healthy_after,
                 fall: spec.unhealthy_after,
             };
             let entry = CheckEntry {
                 spec: spec.clone(),
                 check: ActiveHealthCheck::new(config, first),
-                due: first,
                 running: None,
                 last_error: String::new(),
                 reported_error: None,
@@ -140,26 +134,18 @@ impl Checker {
     }
 
     fn poll_timeout(&self) -> Option<Instant> {
-        self.due.first().map(|(at, _)| *at)
+        let has_room = self.probes.len() < limits::CHECKS_CONCURRENT_MAX;
+        self.due.first().map(|(at, _)| *at).filter(|_| has_room)
     }
 
-    /// Starts due probes and times out overdue ones.
+    /// Starts the probes that are due, and those that soon will be.
     fn handle_due(&mut self, now: Instant) {
-        while self.probes.len() < limits::CHECKS_CONCURRENT_MAX {
-            let Some(target) = self.queued.pop_front() else { break };
-            self.fire_timer(&target, now);
-        }
-        while let Some((at, _)) = self.due.first()
-            && *at <= now
-            && let Some((_, target)) = self.due.pop_first()
+        while self.poll_timeout().is_some_and(|at| at <= now + limits::CHECK_BATCH_TIME)
+            && let Some((at, target)) = self.due.pop_first()
+            && let Some(entry) = self.entries.get_mut(&target)
         {
-            let is_full = self.probes.len() >= limits::CHECKS_CONCURRENT_MAX;
-            let probes_now = self.entries.get(&target).is_some_and(|e| e.running.is_some());
-            if is_full && !probes_now {
-                self.queued.push_back(target);
-            } else {
-                self.fire_timer(&target, now);
-            }
+            entry.check.handle_timeout(at.max(now));
+            self.process_events(&target);
         }
     }
 
@@ -188,17 +174,6 @@ impl Checker {
         }
     }
 
-    fn fire_timer(&mut self, target: &CheckTarget, now: Instant) {
-        if let Some(entry) = self.entries.get_mut(target) {
-            if entry.running.is_some() {
-                let within = duration::format(entry.spec.timeout.min(entry.spec.interval));
-                entry.last_error = format!("{} did not respond within {within}", target.address);
-            }
-            entry.check.handle_timeout(now);
-            self.process_events(target);
-        }
-    }
-
     /// Handles the check's pending events and reschedules it.
     fn process_events(&mut self, target: &CheckTarget) {
         let Some(entry) = self.entries.get_mut(target) else { return };
@@ -207,14 +182,17 @@ impl Checker {
         while let Some(event) = entry.check.poll_event() {
             match event {
                 check::HealthCheckEvent::Probe => {
-                    entry.abort_probe();
                     self.probe_number += 1;
                     let number = self.probe_number;
                     let probe = entry.spec.probe.clone();
                     let tls = entry.spec.tls.clone().map(|it| (self.connector.clone(), it));
+                    let limit = entry.spec.timeout.min(entry.spec.interval);
                     let target = target.clone();
                     let handle = self.probes.spawn(async move {
-                        let result = probe::run(&probe, target.address, tls).await;
+                        let probing = probe::run(&probe, target.address, tls);
+                        let result = starvation::timeout(limit, probing).await;
+                        let late = probe::Error::Timeout(target.address, limit);
+                        let result = result.unwrap_or(Err(late));
                         ProbeResult { target, number, result }
                     });
                     entry.running = Some((number, handle));
@@ -222,10 +200,7 @@ impl Checker {
                 check::HealthCheckEvent::Changed(_) => has_changed = true,
             }
         }
-        let due = entry.check.poll_timeout();
-        self.due.remove(&(entry.due, target.clone()));
-        self.due.insert((due, target.clone()));
-        entry.due = due;
+        self.due.extend(entry.check.poll_timeout().map(|at| (at, target.clone())));
         if has_changed {
             self.push_result(target);
         }

@@ -337,7 +337,7 @@ impl TableSubscriber {
     async fn serve(&mut self) -> &'static str {
         let mut table = self.feed.table.clone();
         table.mark_changed();
-        let mut beat = HeartbeatTimer::default();
+        let mut beat = HeartbeatTimer::server();
         let mut rounds = self.feed.probes.rounds();
         loop {
             // An edge that has a local table gets its routes even while the agent can make none.

@@ -25,6 +25,8 @@ pub(crate) const AGENT_EVENTS_MAX: usize = 1_024;
 pub(crate) const CHECKS_CONCURRENT_MAX: usize = 256;
 /// The offset between first health checks, which keeps them from running in bursts.
 pub(crate) const CHECK_SPACING: Duration = Duration::from_millis(4);
+/// A health check starts up to this much early, to share a wake-up with others: a dozen of them.
+pub(crate) const CHECK_BATCH_TIME: Duration = Duration::from_millis(50);
 /// Results of health checks are published this long after the previous update, at the earliest.
 /// Each update costs the agent, its gateways and their peers a pass over all services.
 pub(crate) const CHECK_RESULTS_INTERVAL: Duration = Duration::from_millis(100);

@@ -34,7 +34,9 @@ use rialto_wire::grpc::control_client::ControlClient;
 use rialto_wire::grpc::{AgentHello, AgentMessage, Heartbeat, status_to_problem};
 use rialto_wire::heartbeat::{HeartbeatTick, HeartbeatTimer};
 use rialto_wire::identity::{self, Identity, file};
+use rialto_wire::starvation;
 use rialto_wire::subscribe::Backoff;
+use rialto_wire::ticks::tick;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
@@ -153,7 +155,7 @@ pub async fn run(
             link.backoff.reset();
             // An agent without a registry must not keep a working one out.
             let _ = sources.report.clone().wait_for(Option::is_some).await;
-            tokio::time::sleep(limits::MACHINE_HEARTBEAT).await;
+            tick(limits::MACHINE_HEARTBEAT).await;
             continue;
         }
         tracing::info!(reason = %ended, "session with the control plane is down; local traffic \
@@ -207,7 +209,7 @@ impl Link {
             .max_encoding_message_size(limits::GRPC_MESSAGE_BYTES_MAX);
         let response = client.agent(ReceiverStream::new(outgoing)).await;
         let mut incoming = response.map_err(failed)?.into_inner();
-        let mut beat = HeartbeatTimer::default();
+        let mut beat = HeartbeatTimer::client();
         let mut sent: Option<Instant> = None;
         let mut apis = sources.apis.fetched.subscribe();
         loop {
@@ -405,7 +407,8 @@ fn hello(sources: &LinkInputs, epoch: u64) -> Result<AgentHello, SessionEnd> {
 }
 
 fn heartbeat(identity: &Identity) -> ToBridge {
-    ToBridge::Heartbeat(Heartbeat { trust: identity.trust_digest(), ..Heartbeat::default() })
+    let (trust, starved_ms) = (identity.trust_digest(), starvation::starved_ms());
+    ToBridge::Heartbeat(Heartbeat { trust, starved_ms, ..Heartbeat::default() })
 }
 
 async fn send_health(sender: &MessageSender, sources: &mut LinkInputs) -> Result<(), SessionEnd> {

@@ -9,6 +9,7 @@ use prometheus_client::registry::Registry;
 use rialto_types::local::{EndpointHealth, LocalTable};
 use rialto_wire::admin::IdentityMetrics;
 use rialto_wire::identity::Identity;
+use rialto_wire::starvation::StarvationMetrics;
 
 use crate::discovery::metrics::DiscoveryMetrics;
 
@@ -35,6 +36,7 @@ impl Metrics {
     pub fn register(&self, identity: &Identity, registry: &mut Registry) {
         let registry = registry.sub_registry_with_prefix("rialto_agent");
         registry.register_collector(Box::new(IdentityMetrics(identity.clone())));
+        registry.register_collector(Box::new(StarvationMetrics));
         let text = "Registry reads that found a change";
         registry.register("registry_reads", text, self.registry_reads.clone());
         let text = "Whether the registry can be read";

@@ -77,7 +77,11 @@ impl AuditLog {
             self.catch_up(store).await;
             finding.send_replace(self.finding.clone());
             // The timeout retries after a failure.
-            if let Ok(Err(_)) = timeout(limits::AUDIT_RETRY_INTERVAL, revision.changed()).await {
+            let changed = match self.finding {
+                Some(_) => timeout(limits::AUDIT_RETRY_INTERVAL, revision.changed()).await,
+                None => Ok(revision.changed().await),
+            };
+            if let Ok(Err(_)) = changed {
                 return std::future::pending().await;
             }
         }

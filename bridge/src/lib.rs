@@ -18,6 +18,7 @@
 //! - [`recovery`]: backup, restore, and recovery from a single node
 //! - [`publish`]: snapshots and deltas
 //! - [`liveness`]: the components connected to this node; [`members`]: calls to other nodes
+//! - `hedge`: asks the next gateway while one is slow
 //! - `traffic`: gateway traffic statistics from all nodes
 //! - `prometheus`: older traffic statistics from a Prometheus server
 //! - `quota`: divides federation-wide rate limits between gateways
@@ -40,6 +41,7 @@ mod callers;
 mod config;
 mod dismiss;
 mod group;
+mod hedge;
 mod limits;
 pub mod liveness;
 mod member_file;

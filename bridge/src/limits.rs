@@ -121,13 +121,15 @@ pub(crate) const MEMBER_RPC_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time for every node to write the snapshot that finishes an upgrade; well below the client
 /// timeout.
 pub(crate) const UPGRADE_STORED_TIMEOUT: Duration = Duration::from_secs(5);
-/// Time for a gateway to respond to `explain` before the next gateway is tried.
-pub(crate) const EXPLAIN_TIMEOUT: Duration = Duration::from_secs(1);
+/// Time for a gateway to respond to `explain`; enough for one that is starved of CPU.
+pub(crate) const EXPLAIN_TIMEOUT: Duration = Duration::from_secs(3);
+/// After this time without a response, the next gateway is asked too. Most take milliseconds.
+pub(crate) const EXPLAIN_HEDGE_DELAY: Duration = Duration::from_millis(250);
 /// Clusters that are asked for their endpoints at once; each response may have half a megabyte.
 pub(crate) const ENDPOINT_REQUESTS_MAX: usize = 64;
-/// Time for a node to relay an `explain` request; enough to try two gateways.
-pub(crate) const EXPLAIN_RELAY_TIMEOUT: Duration = Duration::from_secs(2);
-/// Edges of one Gateway that are asked to `explain`; each may take the two timeouts above.
+/// Time for a node to relay an `explain` request; enough to try four gateways.
+pub(crate) const EXPLAIN_RELAY_TIMEOUT: Duration = Duration::from_secs(4);
+/// Edges of one Gateway that are asked to `explain`; each may take the timeout above.
 pub(crate) const EXPLAIN_EDGES_MAX: usize = 3;
 /// Queued `explain` requests per gateway. Further requests go to other gateways.
 pub(crate) const EXPLAIN_QUEUE_MAX: usize = 16;
@@ -164,6 +166,9 @@ pub(crate) const RAFT_ELECTION_TICKS_MIN: usize = 10;
 pub(crate) const RAFT_ELECTION_TICKS_MAX: usize = 20;
 /// The leader's heartbeat interval. Four heartbeats can be lost before an election.
 pub(crate) const RAFT_HEARTBEAT_TICKS: usize = 2;
+/// The time between the ticks of an idle node that is the only member. It has no heartbeats or
+/// elections, and only looks whether its owner is gone.
+pub(crate) const RAFT_TICK_ALONE: Duration = Duration::from_secs(10);
 /// An unconfirmed read is retried after this many ticks. raft silently drops read requests when
 /// there is no leader or the leader changes.
 pub(crate) const RAFT_READ_RETRY_TICKS: u32 = 5;
@@ -241,7 +246,7 @@ pub(crate) const RAFT_LEADER_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 // state hashes
 
-/// How often a node looks for a state to hash. One that is unchanged since the last look is idle.
+/// How often a node looks at a changing state. One that is unchanged since the last look is idle.
 pub(crate) const STATE_HASH_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// After a hash, a node hashes no idle state for this many times as long as the hash took.
 pub(crate) const STATE_HASH_PAUSE_FACTOR: u32 = 100;

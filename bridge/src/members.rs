@@ -24,12 +24,15 @@ use rialto_wire::grpc::{
     status_to_problem,
 };
 use rialto_wire::identity::{ExpectedPeer, Identity};
+use rialto_wire::starvation;
+use rialto_wire::ticks::tick;
 use rialto_wire::transport;
 use tonic::transport::Channel;
 
 use crate::apis::ApisByCluster;
 use crate::authority::SealKey;
 use crate::blocking::run_blocking;
+use crate::hedge::first_response;
 use crate::limits;
 use crate::mutex::lock;
 use crate::raft::MemberId;
@@ -297,14 +300,12 @@ impl Members {
 
     /// Relays an `explain` request to gateways subscribed at other nodes. The first response wins.
     pub async fn relay_explain(&self, relay: ExplainRelay) -> Option<ExplainAnswer> {
-        for (member, _) in self.others() {
-            let Some(mut client) = self.client(member) else { continue };
-            let call = client.explain(relay.clone());
-            if let Some(response) = reply_within(limits::EXPLAIN_RELAY_TIMEOUT, call).await {
-                return Some(response);
-            }
-        }
-        None
+        let clients = self.others().into_iter().filter_map(|(member, _)| self.client(member));
+        let attempts = clients.map(|mut client| {
+            let relay = relay.clone();
+            async move { reply_within(limits::EXPLAIN_RELAY_TIMEOUT, client.explain(relay)).await }
+        });
+        first_response(attempts.collect()).await
     }
 
     /// Has a node poll its gateways for a tap. Returns `None` if it does not respond in time.
@@ -345,7 +346,9 @@ impl Members {
         request: QuotaRequest,
     ) -> Option<QuotaReply> {
         let mut client = self.client(member)?;
-        reply_within(limits::QUOTA_INTERVAL, client.quota(request)).await
+        // Shares expire by the clock, so a pause must not extend this.
+        let reply = tokio::time::timeout(limits::QUOTA_INTERVAL, client.quota(request)).await;
+        Some(reply.ok()?.ok()?.into_inner())
     }
 
     /// Tells a node, if it is running, that a recovery excluded it.
@@ -371,7 +374,7 @@ impl Members {
     /// down.
     pub async fn poll_reachability(self: Arc<Self>) {
         loop {
-            tokio::time::sleep(limits::HEARTBEAT_INTERVAL).await;
+            tick(limits::HEARTBEAT_INTERVAL).await;
             let probes = self.others().into_iter().map(async |(member, known)| {
                 if self.probe(member).await.is_none() {
                     self.mark_unreachable(&known);
@@ -387,7 +390,7 @@ async fn reply_within<T>(
     limit: Duration,
     call: impl Future<Output = tonic::Result<tonic::Response<T>>>,
 ) -> Option<T> {
-    Some(tokio::time::timeout(limit, call).await.ok()?.ok()?.into_inner())
+    Some(starvation::timeout(limit, call).await.ok()?.ok()?.into_inner())
 }
 
 #[cfg(test)]

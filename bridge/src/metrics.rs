@@ -15,6 +15,7 @@ use rialto_types::resource::rollout::RolloutPhase;
 use rialto_wire::admin::{IdentityMetrics, encode_metrics};
 use rialto_wire::identity::Identity;
 use rialto_wire::otlp::ExportMetrics;
+use rialto_wire::starvation::StarvationMetrics;
 
 use crate::limits;
 use crate::mutex::lock;
@@ -66,6 +67,7 @@ impl Metrics {
     pub(crate) fn new(identity: &Identity) -> Self {
         let mut registry = Registry::with_prefix("rialto");
         registry.register_collector(Box::new(IdentityMetrics(identity.clone())));
+        registry.register_collector(Box::new(StarvationMetrics));
         let exported = ExportMetrics::default();
         exported.register(&mut registry);
         let proposals = Family::<ResultLabel, Counter>::default();

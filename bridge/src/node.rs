@@ -19,6 +19,7 @@ use rialto_types::id::{FederationName, InstanceId};
 use rialto_types::object::{Key, Resource};
 use rialto_types::rbac::UserInfo;
 use rialto_wire::identity::now;
+use rialto_wire::starvation;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -188,6 +189,7 @@ impl Node {
         for finding in [&self.token_finding, &self.audit_finding, &self.oidc_finding] {
             findings.extend(finding.borrow().clone().map(Finding::truncated));
         }
+        findings.extend(starvation::finding());
         findings.extend(self.metrics.watch_limit_finding());
         let liveness = self.liveness.lock();
         let now = Instant::now();

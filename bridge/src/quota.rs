@@ -75,9 +75,10 @@ impl NodeQuotas {
         let mut checked = None;
         let mut is_used = false;
         let mut gateways = 0;
+        let mut changes = node.raft.status();
         loop {
             rounds.tick().await;
-            let status = node.raft.status().borrow().clone();
+            let status = changes.borrow_and_update().clone();
             if status.role == RaftRole::Leader {
                 let state = node.store.read();
                 if checked != Some(state.revision()) {
@@ -89,6 +90,10 @@ impl NodeQuotas {
             }
             if is_used || status.role != RaftRole::Leader {
                 leader.run_round(self, &node.members, &status, gateways).await;
+            }
+            if !is_used || status.role != RaftRole::Leader {
+                // Fails only when the node stops.
+                let _ = changes.changed().await;
             }
         }
     }

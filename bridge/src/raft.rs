@@ -503,7 +503,7 @@ fn run(
     while running.turn(events, Instant::now())?.is_continue() {
         let member = &running.replica;
         publish_status(member, status);
-        let wait = running.next_tick.saturating_duration_since(Instant::now());
+        let wait = running.poll_timeout(&status.borrow()).saturating_duration_since(Instant::now());
         events = match member.awaited_writers() {
             Some(count) => inbox.receive_after_yielding(count),
             None => inbox.receive(wait, member.deferrable_bytes()),

@@ -31,9 +31,12 @@ impl StateHasher {
     }
 
     /// Runs until dropped.
-    pub(crate) async fn run(&self, store: &Store, status: watch::Receiver<RaftStatus>) {
+    pub(crate) async fn run(&self, store: &Store, mut status: watch::Receiver<RaftStatus>) {
         let (mut seen, mut pause_end) = (0, Instant::now());
         loop {
+            let hashed = lock(&self.hashes).back().map_or(0, |last| last.index);
+            // Fails only when the node stops.
+            let _ = status.wait_for(|status| status.applied > hashed).await;
             tokio::time::sleep(limits::STATE_HASH_POLL_INTERVAL).await;
             let (applied, began) = (status.borrow().applied, Instant::now());
             let is_idle = std::mem::replace(&mut seen, applied) == applied;

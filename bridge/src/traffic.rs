@@ -22,6 +22,7 @@ use rialto_types::id::{InstanceId, SpiffeId};
 use rialto_types::traffic::{self, TrafficReport};
 use rialto_wire::grpc::{TrafficInterval, TrafficReply, TrafficRequest};
 use rialto_wire::identity::now;
+use rialto_wire::ticks::next_tick;
 use tokio::sync::watch;
 
 use crate::blocking::run_blocking;
@@ -175,7 +176,8 @@ impl TrafficStore {
             join_all(others.iter().map(|member| self.poll_node(members, *member))).await;
             self.last_poll.send_replace(Some(started));
             let gateways = lock(&self.replicas).values().map(|it| it.rings.gateway_count()).sum();
-            tokio::time::sleep(poll_interval(gateways).saturating_sub(started.elapsed())).await;
+            let interval = poll_interval(gateways);
+            tokio::time::sleep_until(next_tick(interval).min((started + interval).into())).await;
         }
     }
 

@@ -33,6 +33,7 @@ use rialto_types::resource::cluster::ContactState;
 use rialto_types::traffic::ReportingGap;
 use rialto_types::view::{ViewQuery, ViewResponse};
 use rialto_wire::identity::now;
+use rialto_wire::ticks::tick;
 use tokio::sync::watch;
 
 use crate::blocking::{Priority, run_blocking};
@@ -335,15 +336,25 @@ impl Views {
         self.get_or_build_frame(Freshness::Current, priority).await.federation.clone()
     }
 
-    /// Builds frames even without requests, to record when each health level last changed.
+    /// Builds a frame after a change even without requests, to record when each health level last
+    /// changed. While the state stays the same, the frames of the periodic checks do that.
     pub(crate) async fn track_health_levels(self: &Arc<Self>) {
+        let mut revision = self.node.store.watch();
+        revision.mark_changed();
         loop {
-            let work = self.get_or_build_frame(Freshness::Recent, Priority::Low).await.build_time;
+            let is_changed = revision.borrow_and_update().has_changed();
+            let work = match is_changed {
+                true => self.get_or_build_frame(Freshness::Recent, Priority::Low).await.build_time,
+                false => Duration::ZERO,
+            };
             self.scoped.evict_idle();
             let state = self.node.store.copy();
             self.node.liveness.lock().retain_clusters(|name| state.cluster(name).is_some());
             let pause = (work * limits::CHECK_DUTY_DIVISOR).min(limits::VIEW_PAUSE_MAX);
-            tokio::time::sleep(pause.max(limits::HEARTBEAT_INTERVAL)).await;
+            match pause > limits::HEARTBEAT_INTERVAL {
+                true => tokio::time::sleep(pause).await,
+                false => tick(limits::HEARTBEAT_INTERVAL).await,
+            }
         }
     }
 }

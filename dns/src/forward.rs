@@ -17,8 +17,8 @@ use std::time::Instant;
 use crate::limits;
 use arc_swap::ArcSwap;
 use rialto_types::error::Chain;
+use rialto_wire::starvation::timeout;
 use tokio::sync::{Semaphore, watch};
-use tokio::time::timeout;
 
 use crate::config::Upstream;
 use crate::convert::DnsQuery;

@@ -81,7 +81,8 @@ pub(crate) const DNS_STARTUP_WAIT_MAX: Duration = Duration::from_secs(2);
 pub(crate) const DNS_UNKNOWN_SERVICES_MAX: usize = 4_096;
 pub(crate) const DNS_UNKNOWN_SERVICE_TIME: Duration = Duration::from_secs(5);
 
-/// How long a thread waits for a datagram before it checks whether a reload has replaced it.
+/// How long a thread blocks in a read, which a reload cannot interrupt. After that it waits with
+/// `poll`, which costs one more system call but needs no timeout.
 pub(crate) const DNS_READ_TIME_MAX: Duration = Duration::from_secs(1);
 
 // xDS

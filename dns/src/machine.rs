@@ -17,8 +17,8 @@ use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::id::InstanceId;
 use rialto_types::snapshot::Snapshot;
 use rialto_wire::reload;
+use rialto_wire::ticks::tick;
 use tokio::sync::watch;
-use tokio::time::MissedTickBehavior;
 
 use crate::config::Upstream;
 use crate::limits;
@@ -74,11 +74,8 @@ struct UnroutedV6 {
 impl HostMonitor {
     /// Polls until dropped.
     pub(crate) async fn watch(self) {
-        let mut ticks = tokio::time::interval(limits::HOST_POLL_INTERVAL);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut is_ready = false;
         loop {
-            ticks.tick().await;
             let has_zone =
                 self.zone.current().snapshot.is_some() && self.zone.current().table.is_some();
             let discovery = self.discovery.clone();
@@ -102,6 +99,7 @@ impl HostMonitor {
             if has_zone && !std::mem::replace(&mut is_ready, true) {
                 reload::report_ready();
             }
+            tick(limits::HOST_POLL_INTERVAL).await;
         }
     }
 

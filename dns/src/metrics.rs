@@ -3,6 +3,7 @@
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::registry::Registry;
+use rialto_wire::starvation::StarvationMetrics;
 
 /// One label's name and value.
 type Label = [(&'static str, &'static str); 1];
@@ -45,6 +46,7 @@ impl Default for Metrics {
 impl Metrics {
     pub(crate) fn register(&self, registry: &mut Registry) {
         let registry = registry.sub_registry_with_prefix("rialto_dns");
+        registry.register_collector(Box::new(StarvationMetrics));
         registry.register("queries", "Queries received", self.queries.clone());
         registry.register("answers", "Answers, by where they came from", self.answers.clone());
         registry.register("refused", "Queries not answered, by reason", self.refused.clone());

@@ -4,6 +4,7 @@ mod local_counter;
 mod recent_failures;
 mod worker_stats;
 
+use rialto_wire::starvation::StarvationMetrics;
 use std::sync::Arc;
 
 use prometheus_client::encoding::EncodeLabelSet;
@@ -208,6 +209,7 @@ impl Metrics {
         self.exported.register(registry);
         registry.register_collector(Box::new(Arc::clone(&self.filters)));
         registry.register_collector(Box::new(IdentityMetrics(identity.clone())));
+        registry.register_collector(Box::new(StarvationMetrics));
         let events = self.peer_events.clone();
         let help = "tunnel connections established, closed or failed";
         registry.register("peer_events", help, events);

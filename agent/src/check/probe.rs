@@ -2,10 +2,12 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use rialto_wire::probe::probe_tcp;
 use tokio::io::AsyncWriteExt as _;
 
+use rialto_types::duration;
 use rialto_types::usage::EndpointUsage;
 
 use super::connect::{ProbeStream, ProbeTls, connect, host};
@@ -21,6 +23,8 @@ pub(super) enum Error {
     Status { path: String, address: SocketAddr, status: u16 },
     #[error("`GET {path}` at {address} got no HTTP/1.1 response")]
     NoResponse { path: String, address: SocketAddr },
+    #[error("{} did not respond within {}", .0, duration::format(*.1))]
+    Timeout(SocketAddr, Duration),
     #[error(transparent)]
     Grpc(#[from] grpc::Error),
 }

@@ -141,6 +141,26 @@ async fn an_unresponsive_endpoint_times_out() {
 }
 
 #[tokio::test]
+async fn a_pause_of_the_agent_fails_no_health_check() {
+    let address = server("HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n").await;
+    let spec = spec(ProbeKind::Http { path: "/".into() }, Duration::from_secs(30));
+    let (mut checker, start) = (Checker::default(), Instant::now());
+    checker.set_targets(&BTreeMap::from([(target(address), spec)]), start);
+    checker.handle_due(start);
+    tokio::task::yield_now().await;
+    // The agent stands still for a minute, with the probe under way.
+    let pause = Duration::from_secs(60);
+    tokio::time::pause();
+    tokio::time::advance(pause).await;
+    tokio::time::resume();
+    checker.handle_due(start + pause);
+    let probed = checker.probes.join_next().await.expect("a probe").expect("a result");
+    checker.handle_probed(probed, start + pause);
+    let health: Vec<_> = checker.changes.iter().map(|it| it.health).collect();
+    assert_eq!(health, [EndpointHealth::Healthy]);
+}
+
+#[tokio::test]
 async fn targets_beyond_the_concurrency_limit_are_all_checked() {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a listener");
     let port = listener.local_addr().expect("an address").port();

@@ -83,6 +83,7 @@ impl Rejoin {
         let Some(path) = self.token_file.clone() else { return std::future::pending().await };
         let mut tried = None;
         loop {
+            let _ = self.link.clone().wait_for(|it| !it.connected).await;
             sleep(limits::TOKEN_FILE_POLL).await;
             let state = self.link.borrow().clone();
             if state.connected {

@@ -14,6 +14,7 @@ use rialto_routing::edge::{self, CaBundles, EdgeCompilation, EdgeInputs, PortsBy
 use rialto_types::edge::RouteKey;
 use rialto_types::finding::{ABOUT_EDGE_OBJECTS, Finding, FindingLevel, FindingOwner};
 use rialto_wire::identity;
+use rialto_wire::ticks::tick;
 use tokio::sync::watch;
 
 use super::findings::{publish_findings, status_findings};
@@ -54,7 +55,7 @@ impl EdgeFiles {
                     saved = directory.ages.clone();
                 }
             }
-            tokio::time::sleep(limits::STATIC_FILE_POLL).await;
+            tick(limits::STATIC_FILE_POLL).await;
         }
     }
 

@@ -18,6 +18,7 @@ use rialto_types::error::Chain;
 use rialto_types::finding::Finding;
 use rialto_types::id::{ClusterName, InstanceId};
 use rialto_wire::identity;
+use rialto_wire::starvation;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::json;
@@ -174,7 +175,7 @@ async fn probe_remote_pods(
 ) -> Vec<(ClusterName, SocketAddr)> {
     let probes = pods.iter().map(async |(cluster, address)| {
         let within = limits::POD_PROBE_TIMEOUT;
-        let result = tokio::time::timeout(within, TcpStream::connect(address)).await;
+        let result = starvation::timeout(within, TcpStream::connect(address)).await;
         let is_reached = match result {
             Ok(Ok(_)) => true,
             Ok(Err(error)) => error.kind() == std::io::ErrorKind::ConnectionRefused,

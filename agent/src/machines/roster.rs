@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use rialto_types::backend_tls::TlsTable;
 use rialto_types::finding::Finding;
@@ -146,6 +146,14 @@ impl Roster {
         let was_open = self.table.is_open;
         *self = Self { awaits_peer: self.awaits_peer, ..Self::default() };
         was_open
+    }
+
+    /// This agent stood still and read no heartbeats, so that time counts against no machine.
+    pub(crate) fn handle_pause(&mut self, pause: Duration, now: Instant) {
+        let hosts = self.hosts.values_mut().map(|it| &mut it.last_seen);
+        for at in hosts.chain(self.peers.values_mut().map(|it| &mut it.last_seen)).flatten() {
+            *at = now.min(*at + pause);
+        }
     }
 
     pub(crate) fn handle_tick(

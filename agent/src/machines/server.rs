@@ -21,9 +21,11 @@ use rialto_wire::grpc::{
 };
 use rialto_wire::heartbeat::{HeartbeatTick, HeartbeatTimer};
 use rialto_wire::probe::probe_tcp;
+use rialto_wire::starvation;
+use rialto_wire::ticks::{next_tick, tick};
 use rialto_wire::transport::{PeerAddress, PeerIdentity};
 use tokio::sync::{mpsc, watch};
-use tokio::time::{sleep, timeout};
+use tokio::time::{sleep, timeout_at};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
@@ -117,7 +119,7 @@ impl FleetService {
         mut reports: Streaming<Json>,
         sender: ReplySender<Json>,
     ) -> Result<(), Status> {
-        let (mut beat, mut sent) = (HeartbeatTimer::default(), None);
+        let (mut beat, mut sent) = (HeartbeatTimer::server(), None);
         loop {
             tokio::select! {
                 message = reports.message() => {
@@ -178,7 +180,7 @@ impl FleetService {
     /// dropped.
     async fn probe_host(&self, name: &InstanceId, address: IpAddr) -> Result<(), Status> {
         loop {
-            sleep(limits::FLEET_POLL_INTERVAL).await;
+            tick(limits::FLEET_POLL_INTERVAL).await;
             let report = self
                 .roster
                 .borrow()
@@ -186,7 +188,7 @@ impl FleetService {
                 .get(name)
                 .map(|it| it.report.clone())
                 .unwrap_or_default();
-            let probing = timeout(
+            let probing = starvation::timeout(
                 limits::PROBE_CONNECT_TIMEOUT,
                 probe_tcp(SocketAddr::new(address, report.port)),
             );
@@ -274,7 +276,8 @@ impl Fleet for FleetService {
             let mut shared = own.shared.subscribe();
             shared.mark_changed();
             loop {
-                let is_changed = timeout(limits::MACHINE_HEARTBEAT, shared.changed()).await.is_ok();
+                let due = next_tick(limits::MACHINE_HEARTBEAT);
+                let is_changed = timeout_at(due, shared.changed()).await.is_ok();
                 own.check_member(&name)?;
                 let Some(report) = shared.borrow().clone() else { continue };
                 send(&sender, if is_changed { Json::of(&report) } else { Json::default() }).await?;

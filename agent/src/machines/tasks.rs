@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use rialto_control::state::hosts::gateway_machine_name;
@@ -22,10 +22,12 @@ use rialto_wire::grpc::fleet_client::FleetClient;
 use rialto_wire::grpc::{Json, status_to_problem};
 use rialto_wire::identity::{self, ClientAuth, ExpectedPeer};
 use rialto_wire::listener::with_large_backlog;
+use rialto_wire::starvation;
+use rialto_wire::ticks::{next_tick, tick};
 use rialto_wire::transport;
 use tokio::net::{TcpListener, lookup_host};
 use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
+use tokio::time::{sleep, timeout, timeout_at};
 
 use super::copy::{CopiedMachine, is_local, refuse_copy};
 use super::findings;
@@ -90,7 +92,8 @@ impl MachineTasks {
     async fn until_copied(&self) -> CopiedMachine {
         let FleetService { cluster, bridges, roster, .. } = &self.service;
         loop {
-            sleep(limits::FLEET_POLL_INTERVAL).await;
+            let _ = roster.subscribe().wait_for(|it| it.table.is_open).await;
+            tick(limits::FLEET_POLL_INTERVAL).await;
             let table = roster.borrow().table.clone();
             if let Err(error) =
                 refuse_copy(&table, (cluster, &self.name()), bridges.identity()).await
@@ -107,9 +110,17 @@ impl MachineTasks {
     async fn keep_polling(&self) {
         let started = Instant::now();
         loop {
+            let mut link = self.link.subscribe();
+            let waits = link.borrow().connected && !self.service.roster.borrow().table.is_open;
+            let held = if waits { limits::FLEET_POLL_WAIT_MAX } else { Duration::ZERO };
             // Hosts need a moment to find a restarted agent.
-            let polling = self.poll(started.elapsed() > limits::HOST_FORGET_AFTER_MIN);
-            let polled = timeout(limits::STREAM_IDLE_TIMEOUT, polling).await;
+            let may_forget = started.elapsed() > limits::HOST_FORGET_AFTER_MIN;
+            let polling = self.poll(may_forget, waits);
+            let polled = tokio::select! {
+                polled = timeout(held + limits::STREAM_IDLE_TIMEOUT, polling) => polled,
+                // The node that holds the poll may be gone.
+                _ = link.wait_for(|it| !it.connected), if waits => continue,
+            };
             if matches!(&polled, Ok(Err(problem)) if problem.code == Code::InUse) {
                 self.service.roster.send_if_modified(Roster::handle_removal);
             }
@@ -119,11 +130,11 @@ impl MachineTasks {
                 send_if_changed(&self.service.trust, String::new());
                 2
             };
-            sleep(pause * limits::FLEET_POLL_INTERVAL).await;
+            tick(pause * limits::FLEET_POLL_INTERVAL).await;
         }
     }
 
-    async fn poll(&self, may_forget: bool) -> Result<(), Problem> {
+    async fn poll(&self, may_forget: bool, waits: bool) -> Result<(), Problem> {
         let FleetService { bridges, roster, trust, .. } = &self.service;
         let unreadable = |error| Problem::new(Code::AgentSilent, Chain(&error).to_string());
         let joined_by = self.dir.join_token_name().map_err(unreadable)?;
@@ -136,6 +147,7 @@ impl MachineTasks {
                 addresses: roster.own,
                 sightings: roster.sightings(&name, bridges.identity().trust_digest()),
                 overdue: if may_forget { roster.overdue(clock) } else { Vec::new() },
+                waits,
             }
         };
         let failed = |status| status_to_problem(&status);
@@ -251,7 +263,9 @@ impl MachineTasks {
             FleetClient::new(channel).max_decoding_message_size(limits::LOCAL_TABLE_BYTES_MAX);
         let mut reports = client.share(Json::of(name)).await?.into_inner();
         let mut last: Option<MachineReport> = None;
-        while let Some(message) = timeout(limits::STREAM_IDLE_TIMEOUT, reports.message()).await?? {
+        while let Some(message) =
+            starvation::timeout(limits::STREAM_IDLE_TIMEOUT, reports.message()).await??
+        {
             let mut report: Option<MachineReport> = message.parse()?;
             if let Some(table) = report.as_mut().and_then(|it| it.table.take()) {
                 let (table, clock) = (Arc::unwrap_or_clone(table), identity::now());
@@ -275,11 +289,14 @@ impl MachineTasks {
     /// Expires machines, and refreshes this machine's report and the findings.
     async fn maintain(&self) {
         let (mut own, mut sources) = (self.own.clone(), self.own_findings.clone());
+        let mut pauses = starvation::Pauses::default();
         loop {
             let others = self.findings.borrow().get(&OTHERS).cloned().unwrap_or_default();
             let mut findings = sources.merge_latest();
             findings.retain(|it| !others.contains(it));
             findings.extend(self.service.bridges.identity().findings(identity::now()));
+            // The active agent's heartbeat says so.
+            findings.extend(starvation::finding().filter(|_| self.link.borrow().is_standby));
             let unreached = self.service.roster.borrow().unreached_hosts();
             let hosts = self.service.roster.borrow().hosts_to_share();
             let edges = self.exchange_edges();
@@ -289,13 +306,18 @@ impl MachineTasks {
             send_if_changed(&self.service.shared, report.clone());
             let roster = &self.service.roster;
             roster.send_if_modified(|it| {
+                if let Some(pause) = pauses.take() {
+                    it.handle_pause(pause, Instant::now());
+                }
                 it.handle_tick(report.as_deref(), Instant::now(), identity::now())
             });
             let found = findings::collect(&roster.borrow(), &report.unwrap_or_default());
             self.set_findings(OTHERS, found);
             let copy = findings::of_copy(&roster.borrow());
             self.set_findings(OWN_COPY, Vec::from_iter(copy));
-            if let Ok(Err(_)) = timeout(limits::MACHINE_HEARTBEAT, own.changed()).await {
+            if let Ok(Err(_)) =
+                timeout_at(next_tick(limits::MACHINE_HEARTBEAT), own.changed()).await
+            {
                 return;
             }
         }
@@ -348,6 +370,6 @@ impl MachineTasks {
 /// A listener reports no error when its address goes, as with a new DHCP lease.
 async fn until_lost(ip: IpAddr) {
     while is_local(ip) {
-        sleep(limits::MACHINE_GRACE).await;
+        tick(limits::MACHINE_GRACE).await;
     }
 }

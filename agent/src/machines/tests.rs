@@ -97,6 +97,17 @@ fn a_host_serves_what_its_token_allows_while_it_is_connected() {
 }
 
 #[test]
+fn a_pause_of_the_agent_loses_no_machine() {
+    let (mut roster, clock) = (roster(), Timestamp::default());
+    connect_peer(&mut roster, MachineReport::default());
+    connect_host(&mut roster, "web", 1, 80);
+    let resumed = Instant::now() + Duration::from_secs(60);
+    roster.handle_pause(Duration::from_secs(58), resumed);
+    assert!(!roster.handle_tick(None, resumed, clock));
+    assert!(roster.handle_tick(None, resumed + Duration::from_secs(4), clock));
+}
+
+#[test]
 fn an_older_table_does_not_bring_a_revoked_host_back() {
     let mut roster = roster();
     let older = Arc::unwrap_or_clone(roster.table.clone());

@@ -1,5 +1,6 @@
 //! An agent's diagnostics of itself and its cluster.
 
+use std::fmt;
 use std::sync::Arc;
 
 use schemars::JsonSchema;
@@ -61,6 +62,15 @@ impl Finding {
         Self { about: about.to_owned(), level, text: text.into(), fix: None, owner: None }
     }
 
+    /// A component is kept waiting for a CPU. The text is constant, so it is sent only once.
+    pub fn starvation() -> Self {
+        let text = "it is starved of CPU, which delays all that it does";
+        Self::new("CPU", FindingLevel::Warning, text).with_fix(
+            "raise its CPU limit and request, or move it to a less busy machine; the network is \
+             not the cause",
+        )
+    }
+
     /// Truncates each text to [`limits::FINDING_TEXT_CHARS_MAX`].
     pub fn truncated(self) -> Self {
         let clip = |text: String| text.chars().take(limits::FINDING_TEXT_CHARS_MAX).collect();
@@ -82,6 +92,43 @@ impl Finding {
 pub const ABOUT_EDGE_ROUTES: &str = "edge routes";
 /// What an agent's finding is about if it cannot read its Gateway files.
 pub const ABOUT_EDGE_OBJECTS: &str = "edge objects";
+
+/// What a gateway's findings about slow paths are about.
+pub const ABOUT_CONGESTION: &str = "congestion";
+pub const ABOUT_THROTTLING: &str = "throttling";
+
+/// The paths that a gateway's finding is about, as its text names them.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PathEnds<'a> {
+    pub gateway: &'a str,
+    /// Those of the peers.
+    pub clusters: Vec<&'a str>,
+}
+
+impl<'a> PathEnds<'a> {
+    /// Reads the text, because agents pass on only the fields of a finding that they know.
+    pub fn of_slow_path(finding: &'a Finding) -> Option<Self> {
+        if ![ABOUT_CONGESTION, ABOUT_THROTTLING].contains(&finding.about.as_str()) {
+            return None;
+        }
+        let (_, ends) = finding.text.split_once("the path between ")?;
+        let (gateway, rest) = ends.split_once(" and ")?;
+        let mut clusters = Vec::new();
+        for word in rest.split(' ') {
+            clusters.push(word.trim_end_matches(','));
+            if !word.ends_with(',') {
+                break;
+            }
+        }
+        Some(Self { gateway, clusters })
+    }
+}
+
+impl fmt::Display for PathEnds<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "the path between {} and {}", self.gateway, self.clusters.join(", "))
+    }
+}
 
 /// The diagnostics that an agent sends to the control plane.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

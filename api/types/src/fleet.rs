@@ -25,6 +25,9 @@ pub struct FleetPoll {
     pub sightings: Sightings,
     /// The hosts that this agent has not seen for their `forgetAfter`.
     pub overdue: Vec<InstanceId>,
+    /// Lets the control plane delay its response while the fleet has one machine and invites no
+    /// other. An earlier release responds at once.
+    pub waits: bool,
 }
 
 /// What one agent sees of its fleet's machines.

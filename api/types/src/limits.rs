@@ -232,6 +232,9 @@ pub const SUBSCRIBER_QUEUE: usize = 64;
 pub const LEASE: Duration = Duration::from_secs(6);
 /// The heartbeat interval: three heartbeats fit in one lease.
 pub const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(2);
+/// The heartbeat intervals over which a component judges whether it is starved of CPU. Enough to
+/// bridge the samples that happen to be on time.
+pub const STARVATION_SAMPLES: usize = 8;
 /// A stream is closed after receiving nothing for this long: a lease, plus a second for a heartbeat
 /// in transit.
 pub const STREAM_IDLE_TIMEOUT: Duration = Duration::from_secs(7);
@@ -392,6 +395,9 @@ pub const HOST_FORGET_AFTER_MIN: Duration = Duration::from_secs(10);
 pub const HOST_FORGET_AFTER_MAX: Duration = CERTIFICATE_GRACE;
 /// How often an agent asks for its fleet's members, and so how long a revocation takes.
 pub const FLEET_POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// How long the control plane holds the poll of a fleet's only machine. Below the idle timeouts of
+/// common proxies.
+pub const FLEET_POLL_WAIT_MAX: Duration = Duration::from_secs(20);
 
 /// The path at which an export names its OpenAPI document. It is stored in Raft.
 pub const API_SOURCE_PATH_BYTES_MAX: usize = 256;

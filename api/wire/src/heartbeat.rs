@@ -1,12 +1,19 @@
 //! Stream heartbeats: when to send one, and when the peer has timed out.
+//!
+//! A client sends the heartbeats of all its streams in one wake-up. A server sends its own when the
+//! client's arrives, so that neither wakes a second time.
+
+use tokio::time::{Instant, sleep_until};
 
 use crate::limits;
-use tokio::time::{Instant, Interval, MissedTickBehavior, interval};
+use crate::ticks::next_tick;
 
 /// The heartbeat timer of one end of a stream.
 #[derive(Debug)]
 pub struct HeartbeatTimer {
-    interval: Interval,
+    is_server: bool,
+    due: Instant,
+    last_tick: Instant,
     last_seen: Instant,
     /// Ticks since `last_seen`.
     missed: u32,
@@ -20,28 +27,44 @@ pub enum HeartbeatTick {
     TimedOut,
 }
 
-impl Default for HeartbeatTimer {
-    /// Starts the timer now.
-    fn default() -> Self {
-        let mut interval = interval(limits::HEARTBEAT_INTERVAL);
-        interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        Self { interval, last_seen: Instant::now(), missed: 0 }
-    }
-}
-
 impl HeartbeatTimer {
+    /// Starts the timer of the end that opened the stream.
+    pub fn client() -> Self {
+        let now = Instant::now();
+        Self { is_server: false, due: now, last_tick: now, last_seen: now, missed: 0 }
+    }
+
+    /// Starts the timer of the end that accepted the stream.
+    pub fn server() -> Self {
+        Self { is_server: true, ..Self::client() }
+    }
+
     /// Records that a message arrived from the peer.
     pub fn record_activity(&mut self) {
-        (self.last_seen, self.missed) = (Instant::now(), 0);
+        let now = Instant::now();
+        (self.last_seen, self.missed) = (now, 0);
+        if self.is_server && now + 2 * limits::HEARTBEAT_SLACK >= self.due {
+            self.due = self.due.min(now);
+        }
     }
 
     /// Waits for the next tick; the first is immediate. Cancel-safe.
     pub async fn next(&mut self) -> HeartbeatTick {
-        let due = self.interval.tick().await;
-        let stalled = due.elapsed() > limits::HEARTBEAT_INTERVAL;
-        self.missed = if stalled { 1 } else { self.missed + 1 };
-        let is_late = self.last_seen.elapsed() > limits::STREAM_IDLE_TIMEOUT;
-        if is_late && self.missed >= limits::STREAM_MISSED_MIN {
+        let expiry = self.last_seen + limits::STREAM_IDLE_TIMEOUT;
+        let may_expire = self.missed + 1 >= limits::STREAM_MISSED_MIN && expiry > self.last_tick;
+        let due = if may_expire { self.due.min(expiry) } else { self.due };
+        if due > Instant::now() {
+            sleep_until(due).await;
+        }
+        let now = Instant::now();
+        self.last_tick = now;
+        self.due = match self.is_server {
+            true => now + limits::HEARTBEAT_INTERVAL + limits::HEARTBEAT_SLACK,
+            false => next_tick(limits::HEARTBEAT_INTERVAL),
+        };
+        let is_stalled = now - due > limits::HEARTBEAT_INTERVAL;
+        self.missed = if is_stalled { 1 } else { self.missed + 1 };
+        if now >= expiry && self.missed >= limits::STREAM_MISSED_MIN {
             HeartbeatTick::TimedOut
         } else {
             HeartbeatTick::Send
@@ -50,36 +73,4 @@ impl HeartbeatTimer {
 }
 
 #[cfg(test)]
-mod tests {
-    use std::time::Duration;
-
-    use super::*;
-
-    async fn beats_until_silence(beat: &mut HeartbeatTimer) -> u32 {
-        let mut signs = 0;
-        while beat.next().await == HeartbeatTick::Send {
-            signs += 1;
-        }
-        signs
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn who_says_nothing_for_a_lease_and_a_second_is_silent() {
-        let mut beat = HeartbeatTimer::default();
-        let start = Instant::now();
-        assert_eq!(beats_until_silence(&mut beat).await, 4);
-        let silence = limits::STREAM_IDLE_TIMEOUT;
-        assert!((silence..silence + limits::HEARTBEAT_INTERVAL).contains(&start.elapsed()));
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn whoever_stood_still_itself_reads_what_waits_before_it_judges() {
-        let mut beat = HeartbeatTimer::default();
-        // The other end was late by a beat already.
-        assert_eq!([beat.next().await, beat.next().await], [HeartbeatTick::Send; 2]);
-        tokio::time::advance(Duration::from_secs(60)).await;
-        assert_eq!([beat.next().await, beat.next().await], [HeartbeatTick::Send; 2]);
-        beat.record_activity();
-        assert_eq!(beats_until_silence(&mut beat).await, 3);
-    }
-}
+mod tests;

@@ -2,7 +2,8 @@
 //!
 //! - [`grpc`]: generated stubs, and the only conversions between them and the types
 //! - [`subscribe`]: the receiving side of the snapshot and local table streams
-//! - [`heartbeat`]: stream heartbeats
+//! - [`heartbeat`]: stream heartbeats; [`ticks`]: one schedule for all periodic work
+//! - [`starvation`]: how long this process waits for a CPU, and timeouts that allow for it
 //! - [`admin`]: `/livez`, `/readyz` and `/metrics` of every component
 //! - [`digest`]: SHA-256 for hashes and fingerprints
 //! - [`identity`]: certificates, trust bundles and peer verification
@@ -32,7 +33,9 @@ pub mod otlp;
 pub mod probe;
 pub mod proxy;
 pub mod reload;
+pub mod starvation;
 pub mod subscribe;
 pub mod text_file;
+pub mod ticks;
 pub mod transport;
 pub mod web;

@@ -34,6 +34,8 @@ pub(crate) const LEAVE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Heartbeats that must be missed before a stream times out. After this process was paused, the
 /// peer's heartbeats may be waiting unread.
 pub(crate) const STREAM_MISSED_MIN: u32 = 3;
+/// How much earlier or later than its interval a server sends a heartbeat, to meet the client's.
+pub(crate) const HEARTBEAT_SLACK: Duration = Duration::from_millis(250);
 /// Time between two warnings that `accept` fails.
 pub(crate) const ACCEPT_WARNING_INTERVAL: Duration = Duration::from_secs(10);
 /// TLS handshakes that a listener has open at once; more wait in the kernel's queue.
@@ -43,8 +45,9 @@ pub(crate) const HANDSHAKES_MAX: usize = 256;
 pub const GRPC_CONNECTIONS_MAX: usize = 4 * 1024;
 /// Concurrent streams per gRPC connection; components need only a few.
 pub(crate) const GRPC_STREAMS_MAX: u32 = 256;
-/// How often a component checks whether its certificate is due for renewal.
-pub(crate) const RENEWAL_POLL: Duration = Duration::from_secs(5);
+/// How often a component checks whether its certificate is due for renewal: with every second
+/// heartbeat.
+pub(crate) const RENEWAL_POLL: Duration = Duration::from_secs(4);
 /// A gateway or DNS proxy that has had no connection to its agent for so long reports that, and
 /// asks for a new certificate. Longer than the longest backoff between two attempts.
 pub(crate) const AGENT_LOST_AFTER: Duration = Duration::from_secs(8);
@@ -71,6 +74,22 @@ pub(crate) const ANONYMOUS_CONNECTION_TIME_MAX: Duration = Duration::from_secs(6
 /// The minimum time between renewals. A component whose clock is ahead of the control plane's gets
 /// certificates that are already due, and would otherwise renew in a tight loop.
 pub(crate) const RENEWAL_INTERVAL_MIN: Duration = Duration::from_secs(1);
+
+// starvation
+
+/// A timer that fires later than this was kept waiting. An idle machine needs a millisecond or two.
+pub(crate) const TIMER_LATENESS_MAX: Duration = Duration::from_millis(10);
+/// From this lateness on, the process was paused: a quarter of the shortest common timeout.
+pub(crate) const PAUSE_MIN: Duration = Duration::from_millis(250);
+/// A thread that waits for a CPU this much of the time is starved. One that shares two cores with
+/// three other busy threads waits for half of it.
+pub(crate) const STARVED_QUEUE_PERCENT: u32 = 75;
+/// Starved samples among the last `STARVATION_SAMPLES` that make a process starved. A single pause
+/// is over when it is noticed, and leaves nothing to fix.
+pub(crate) const STARVED_SAMPLES_MIN: usize = 2;
+/// Steps of a timeout. A pause costs the peer at most one, and a starved process gets this many
+/// turns, which is enough for a TLS handshake and a request.
+pub(crate) const TIMEOUT_STEPS: u32 = 10;
 
 // agent in Kubernetes
 

@@ -9,10 +9,10 @@ use std::time::Duration;
 use futures::{StreamExt, stream};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::watch;
-use tokio::time::timeout;
 
 use crate::grpc::ProbeRound;
 use crate::limits;
+use crate::starvation::timeout;
 
 /// An address is in neither set if the attempt failed locally, for example for lack of sockets.
 #[derive(Debug, Default)]

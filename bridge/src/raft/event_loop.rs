@@ -4,21 +4,32 @@
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant};
 
-use super::RaftEvent;
 use super::member::{FatalError, Replica};
 use super::snapshot_worker::SnapshotWorker;
+use super::{RaftEvent, RaftRole, RaftStatus};
+use crate::limits::RAFT_TICK_ALONE;
 
 pub(super) struct EventLoop<W> {
     pub(super) replica: Replica,
     pub(super) snapshots: W,
     pub(super) next_tick: Instant,
     tick: Duration,
+    /// Whether the last turn had nothing but a tick.
+    is_idle: bool,
 }
 
 impl<W: SnapshotWorker> EventLoop<W> {
     /// The first turn applies the committed entries of the log.
     pub(super) fn new(replica: Replica, snapshots: W, tick: Duration, now: Instant) -> Self {
-        Self { replica, snapshots, next_tick: now + tick, tick }
+        Self { replica, snapshots, next_tick: now + tick, tick, is_idle: false }
+    }
+
+    /// When the next turn is due, unless an event arrives first.
+    pub(super) fn poll_timeout(&self, status: &RaftStatus) -> Instant {
+        let is_alone = status.role == RaftRole::Leader && status.members.len() == 1;
+        let is_settled =
+            self.is_idle && status.applied == status.commit && !self.snapshots.is_busy();
+        if is_alone && is_settled { self.next_tick + RAFT_TICK_ALONE } else { self.next_tick }
     }
 
     /// Group commit: all events of one turn share a flush. Breaks after [`RaftEvent::Stop`].
@@ -28,6 +39,7 @@ impl<W: SnapshotWorker> EventLoop<W> {
         now: Instant,
     ) -> Result<ControlFlow<()>, FatalError> {
         let is_stopping = events.iter().any(|event| matches!(event, RaftEvent::Stop));
+        self.is_idle = events.is_empty() && now >= self.next_tick;
         for event in events {
             self.replica.handle(event)?;
         }

@@ -23,6 +23,19 @@ fn a_single_member_becomes_leader_immediately_and_responds() {
 }
 
 #[test]
+fn only_an_idle_member_without_others_skips_ticks() {
+    let mut cluster = Cluster::new();
+    cluster.start(1, StartMode::Bootstrap).expect("an empty disk");
+    cluster.propose(1, "one");
+    assert!(!cluster.is_resting(1), "the next tick stores the commit index");
+    cluster.tick(10);
+    assert!(cluster.is_resting(1));
+    let mut cluster = Cluster::of_three();
+    cluster.tick(10);
+    assert_eq!([1, 2, 3].map(|member| cluster.is_resting(member)), [false; 3]);
+}
+
+#[test]
 fn learners_join_by_snapshot_and_are_promoted_through_a_joint_membership() {
     let cluster = Cluster::of_three();
     for member in [1, 2, 3] {

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use futures::Stream;
-use rialto_control::liveness::{SubscriberKey, subscriber_id};
+use rialto_control::liveness::{HeartbeatStatus, SubscriberKey, subscriber_id};
 use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, Role};
 use rialto_wire::grpc::control_server::Control;
@@ -153,6 +153,12 @@ impl<T> From<TrySendError<T>> for StreamEnded {
             TrySendError::Closed(_) => Self::Closed,
         }
     }
+}
+
+fn record_heartbeat(node: &Node, part: SubscriberKey, heartbeat: Heartbeat) {
+    let Heartbeat { trust, agent_lost, starved_ms, .. } = heartbeat;
+    let status = HeartbeatStatus { part, trust, agent_lost, starved_ms, age_ms: 0 };
+    node.liveness.lock().record_heartbeat(status, Instant::now());
 }
 
 fn build_heartbeat(node: &Node, cluster: &ClusterName) -> Heartbeat {

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use async_trait::async_trait;
+use futures::FutureExt as _;
 use rialto_control::compile::compile;
 use rialto_control::rbac::Permissions;
 use rialto_control::state::State;
@@ -38,6 +39,7 @@ use rialto_types::traffic::{TrafficHistory, TrafficHistoryQuery, TrafficQuery, T
 use rialto_wire::grpc::{ExplainAnswer, ExplainRelay};
 use rialto_wire::identity::bundle::TrustAnchor;
 use rialto_wire::identity::now;
+use rialto_wire::ticks::tick;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::watch;
@@ -46,6 +48,7 @@ use super::control::Subscribers;
 use crate::authority;
 use crate::blocking::{Priority, run_blocking};
 use crate::config::Config;
+use crate::hedge::first_response;
 use crate::members::LivenessReports;
 use crate::node::Node;
 use crate::problem::unknown_cluster;
@@ -234,7 +237,10 @@ impl DiagnosticsService {
     pub(super) async fn run_periodic_checks(&self) {
         let mut pause = limits::CHECK_INTERVAL;
         loop {
-            tokio::time::sleep(pause).await;
+            match pause > limits::CHECK_INTERVAL {
+                true => tokio::time::sleep(pause).await,
+                false => tick(limits::CHECK_INTERVAL).await,
+            }
             self.node.token_finding.send_replace(self.check_token_file());
             let began = Instant::now();
             let checks =
@@ -303,12 +309,10 @@ impl DiagnosticsService {
         request: &(impl Serialize + Sync),
     ) -> Option<ExplainAnswer> {
         let bytes = bytes::Bytes::from(serde_json::to_vec(request).expect("text keys only"));
-        if let Some(response) = self.subscribers.explain(cluster, gateway, bytes.clone()).await {
-            return Some(response);
-        }
+        let direct = self.subscribers.explain(cluster, gateway, bytes.clone());
         let gateway = gateway.map(ToString::to_string).unwrap_or_default();
         let relay = ExplainRelay { cluster: cluster.to_string(), gateway, request: bytes };
-        self.node.members.relay_explain(relay).await
+        first_response(vec![direct.boxed(), self.node.members.relay_explain(relay).boxed()]).await
     }
 
     /// Asks the Gateway's connected edges in turn, until one can explain the request.

@@ -20,6 +20,8 @@ use rialto_types::token::FleetContacts;
 use rialto_wire::digest::{hex, sha256};
 use rialto_wire::grpc::{Json, RedeemRequest};
 use rialto_wire::identity::now;
+use rialto_wire::ticks::tick;
+use tokio::time::timeout;
 
 use crate::authority::random_bytes;
 use crate::node::Node;
@@ -32,6 +34,10 @@ pub(super) async fn serve_agent(
     agent: InstanceId,
     poll: FleetPoll,
 ) -> ApiResult<Option<FleetTable>> {
+    if poll.waits {
+        let waiting = timeout(limits::FLEET_POLL_WAIT_MAX, wait_until_open(node, cluster));
+        node.shutdown.grpc.run_until_cancelled(waiting).await;
+    }
     let check = || {
         join::check_admitted(
             &node.store.read(),
@@ -63,6 +69,15 @@ pub(super) async fn serve_agent(
     }
     let digest = hex(&sha256(&Json::of(&table).json));
     Ok((digest != poll.digest).then(|| FleetTable { revision: state.revision(), digest, ..table }))
+}
+
+async fn wait_until_open(node: &Node, cluster: &ClusterName) {
+    let mut changes = node.raft.status();
+    changes.mark_unchanged();
+    while !node.store.copy().fleet_table(cluster, now()).is_open && changes.changed().await.is_ok()
+    {
+        tick(limits::FLEET_POLL_INTERVAL).await;
+    }
 }
 
 /// A host learns only where the gateway machines are.

@@ -10,6 +10,7 @@ use rialto_types::error::{Code, Problem};
 use rialto_types::id::{ClusterName, Revision, ServiceName};
 use rialto_wire::grpc::{ImportReply, ImportRequest, ServedRequest};
 use rialto_wire::identity::now;
+use rialto_wire::ticks::tick;
 use tokio::time::{sleep, timeout};
 
 use crate::limits;
@@ -81,7 +82,7 @@ pub(super) async fn wait_until_served(node: &Node, cluster: &ClusterName, revisi
 pub(super) async fn expire_idle(node: &Node) {
     let mut guard = ExpiryGuard::default();
     loop {
-        sleep(limits::HEARTBEAT_INTERVAL).await;
+        tick(limits::HEARTBEAT_INTERVAL).await;
         let overdue = node.store.read().clusters_with_idle_imports(now());
         let gathered = match node.is_leader() && !overdue.is_empty() {
             true => Some(node.liveness_cached().await).filter(|it| it.warnings.is_empty()),

@@ -21,7 +21,7 @@ use rialto_types::resource::rollout::{RolloutControl, RolloutRequest};
 use rialto_types::resource::route::BackendRef;
 use rialto_types::resource::staged::{Rollouts, StagedRequest, StagedWrites};
 use rialto_wire::identity::now;
-use tokio::time::MissedTickBehavior;
+use rialto_wire::ticks::tick;
 
 use super::staged::StagedChanges;
 use super::write::{write, write_proposal};
@@ -49,10 +49,8 @@ impl RolloutService {
     /// leader. Followers measure too, so that a new leader has data older than the five-minute
     /// traffic window.
     pub(super) async fn run(&self) {
-        let mut ticks = tokio::time::interval(limits::TRAFFIC_INTERVAL);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
-            ticks.tick().await;
+            tick(limits::TRAFFIC_INTERVAL).await;
             let open = self.active_rollouts();
             lock(&self.monitors).retain(|service, _| open.iter().any(|(open, _)| open == service));
             if !self.staged.retain_active() && open.is_empty() {

@@ -6,6 +6,7 @@ use rialto_control::state::command::Action;
 use rialto_control::statement_sync::{AgentObservation, SilenceTracker};
 use rialto_types::id::ClusterName;
 use rialto_types::resource::cluster::ContactState;
+use rialto_wire::ticks::tick;
 
 use crate::limits;
 use crate::node::Node;
@@ -14,7 +15,7 @@ use crate::node::Node;
 pub(super) async fn run(node: &Node) {
     let mut tracker = SilenceTracker::default();
     loop {
-        tokio::time::sleep(limits::HEARTBEAT_INTERVAL).await;
+        tick(limits::HEARTBEAT_INTERVAL).await;
         let term = node.raft.status().borrow().term;
         let agents = observe_agents(node).await;
         for (cluster, is_silent) in tracker.observe(term, agents, Instant::now()) {

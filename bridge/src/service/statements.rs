@@ -202,12 +202,13 @@ impl StatementSession {
     /// Follows this node's state, whichever node leads, and sends the statuses that change.
     async fn send_statuses(&self, rejections: &Rejections) {
         let mut rejections = rejections.subscribe();
-        let mut revision = self.node.store.watch();
+        // Unlike the revision, this also changes with a command that changes only a status.
+        let mut applied = self.node.raft.status();
         let mut tracker = StatusTracker::default();
         let mut evaluated = None;
         let mut poll = limits::STATUS_POLL_INTERVAL_MIN;
         loop {
-            revision.mark_unchanged();
+            applied.mark_unchanged();
             let state = self.node.store.copy();
             let mut pause = Duration::ZERO;
             if evaluated.replace(state.applied_index()) != Some(state.applied_index()) {
@@ -235,9 +236,12 @@ impl StatementSession {
             }
             sleep(pause.min(limits::STATUS_POLL_INTERVAL_MAX)).await;
             tokio::select! {
-                Ok(()) = revision.changed() => {}
                 Ok(()) = rejections.changed() => evaluated = None,
-                () = sleep(poll) => poll = (poll * 2).min(limits::STATUS_POLL_INTERVAL_MAX),
+                Ok(()) = applied.changed() => {}
+                () = sleep(poll), if tracker.awaits_gateways() => {
+                    poll = (poll * 2).min(limits::STATUS_POLL_INTERVAL_MAX);
+                }
+                else => return,
             }
         }
     }

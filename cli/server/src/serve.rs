@@ -242,6 +242,8 @@ fn load_and_run<C: ComponentConfig, F: Future<Output = anyhow::Result<()>>>(
     let outcome = runtime.block_on(async {
         let stop = CancellationToken::new();
         stop_on_signals(stop.clone())?;
+        // Ends with the runtime.
+        tokio::spawn(rialto_wire::starvation::measure());
         run(config, stop).await
     });
     log.finish();

@@ -208,3 +208,7 @@ pub(crate) const HOSTS_MAX: usize = 20_000;
 
 /// The services that a warning about a Guardrail names; `rialto check` lists them all.
 pub(crate) const STRANDED_NAMES_MAX: usize = 5;
+
+/// How long a heartbeat's report of starvation counts. Longer than a lease, because it also
+/// explains why the next heartbeat is late.
+pub(crate) const STARVATION_REPORT_TTL: Duration = Duration::from_secs(20);

@@ -27,6 +27,7 @@ mod direct_access;
 pub mod fleets;
 pub mod merge;
 mod report;
+mod starvation;
 mod tracker;
 
 pub use direct_access::add_direct_access;

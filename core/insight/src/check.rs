@@ -146,6 +146,7 @@ impl CheckInput {
         checks.extend(components::check_data_planes(&self.status));
         checks.extend(edges::check_edges(&self.status));
         checks.extend(self.internal.check_agent_connections(&self.status));
+        checks.extend(self.internal.check_starvation(&self.status));
         checks.extend(clusters::check_each(&stored.clusters, version));
         checks.extend(clusters::check_connectivity(&stored.clusters, self.traffic.as_ref()));
         let gateways = clusters::gateways_by_cluster(&stored.clusters);

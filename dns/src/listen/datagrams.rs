@@ -1,7 +1,7 @@
 //! One of several UDP sockets on the same address. A thread serves it in batches with blocking
 //! calls, which avoids the cost of an event loop and tasks.
 
-use std::io::{self, IoSlice, IoSliceMut};
+use std::io::{self, IoSlice, IoSliceMut, PipeReader};
 use std::net::{IpAddr, Shutdown, SocketAddr, SocketAddrV4, SocketAddrV6, UdpSocket};
 use std::os::fd::{AsFd, AsRawFd};
 use std::sync::Arc;
@@ -10,6 +10,7 @@ use crate::limits;
 use nix::cmsg_space;
 use nix::errno::Errno;
 use nix::libc::{self, in_addr, in_pktinfo, in6_addr, in6_pktinfo};
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::socket::{
     ControlMessage, ControlMessageOwned, MsgFlags, MultiHeaders, SockaddrStorage, getsockopt,
     recvmmsg, sendmmsg, sendmsg, sendto, setsockopt, sockopt,
@@ -105,6 +106,13 @@ impl DnsUdpSocket {
         if let Err(error) = sent {
             tracing::debug!(%error, "an answer could not be sent");
         }
+    }
+
+    /// Blocks until a query arrives, or the other end of `stop` is closed.
+    pub(crate) fn wait_for_query(&self, stop: &PipeReader) {
+        let watched = [self.socket.as_fd(), stop.as_fd()];
+        // After an error, the caller reads and returns here.
+        let _ = poll(&mut watched.map(|it| PollFd::new(it, PollFlags::POLLIN)), PollTimeout::NONE);
     }
 
     /// Interrupts current and future blocking reads; responses can still be sent.

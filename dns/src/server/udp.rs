@@ -1,5 +1,6 @@
 //! Serves one UDP socket on a dedicated thread.
 
+use std::io::{self, PipeReader};
 use std::sync::Arc;
 
 use crate::limits;
@@ -21,7 +22,7 @@ impl DnsServer {
         self: Arc<Self>,
         socket: Arc<DnsUdpSocket>,
         stop: CancellationToken,
-    ) -> std::io::Result<()> {
+    ) -> io::Result<()> {
         if stop.run_until_cancelled(reload::owned()).await.is_none() {
             return Ok(());
         }
@@ -31,19 +32,21 @@ impl DnsServer {
         let (ending, mut ended) = oneshot::channel::<()>();
         let reading = socket.clone();
         let stopping = stop.clone();
+        let (closed, closing) = io::pipe()?;
         std::thread::Builder::new().name("dns-udp".into()).spawn(move || {
             // Dropped when the thread ends, even by a panic.
             let _ending = ending;
-            self.receive_loop(&reading, &forwards, &runtime, &stopping);
+            self.receive_loop(&reading, &forwards, &runtime, (&stopping, &closed));
         })?;
         tokio::select! {
             // Check `stop` first, because it also ends the thread.
             biased;
             () = stop.cancelled() => {
+                drop(closing);
                 socket.shutdown_read();
                 let _ = ended.await;
             }
-            _ = &mut ended => return Err(std::io::Error::other("a UDP thread panicked")),
+            _ = &mut ended => return Err(io::Error::other("a UDP thread panicked")),
         }
         tasks.close();
         // Tasks that outlast the grace period end with the runtime.
@@ -58,7 +61,7 @@ impl DnsServer {
         socket: &Arc<DnsUdpSocket>,
         forwards: &TaskTracker,
         runtime: &Handle,
-        stop: &CancellationToken,
+        (stop, closed): (&CancellationToken, &PipeReader),
     ) {
         let mut batch = QueryBatch::new(socket);
         let mut answers = AnswerCache::<EncodedAnswer>::default();
@@ -80,11 +83,13 @@ impl DnsServer {
                     }
                 }
             });
-            if let Err(error) = received
-                && error.kind() != std::io::ErrorKind::WouldBlock
-            {
+            match received {
+                Ok(()) => {}
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                    socket.wait_for_query(closed);
+                }
                 // Usually an error from an earlier response whose client is gone.
-                tracing::debug!(%error, "no query was received");
+                Err(error) => tracing::debug!(%error, "no query was received"),
             }
         }
     }

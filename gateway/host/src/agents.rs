@@ -64,7 +64,7 @@ async fn attend(host: &HostState, names: &Names, agent: SocketAddr) -> anyhow::R
     let mut report = host.admin.report.subscribe();
     sender.try_send(Json::of(&*report.borrow_and_update()))?;
     let mut following = Box::pin(names.follow(client.clone()));
-    let (mut beat, mut offered) = (HeartbeatTimer::default(), Revision::default());
+    let (mut beat, mut offered) = (HeartbeatTimer::client(), Revision::default());
     loop {
         tokio::select! {
             failed = &mut following => return failed,

@@ -4,6 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::io;
 use std::net::SocketAddr;
 use std::rc::Rc;
+use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::future::join_all;
@@ -15,14 +16,21 @@ use rialto_gateway_relay::copy::ByteCounter;
 use rialto_gateway_relay::machine::{self, MachineHeader, MachineReply, MachineTls};
 use rialto_gateway_relay::reset::ConnectionSet;
 use rialto_types::local::LocalCaller;
+use rialto_wire::starvation;
+use rialto_wire::ticks::next_tick;
 use tokio::net::TcpStream;
-use tokio::time::{Instant, interval, timeout};
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep_until};
 
 use crate::limits;
 use crate::workloads::Workloads;
 
 #[derive(Default)]
-pub(crate) struct Gateways(RefCell<Vec<Rc<Gateway>>>);
+pub(crate) struct Gateways {
+    all: RefCell<Vec<Rc<Gateway>>>,
+    /// Notified whenever a connection carries data.
+    activity: Rc<Notify>,
+}
 
 pub(crate) struct Gateway {
     address: SocketAddr,
@@ -33,8 +41,9 @@ pub(crate) struct Gateway {
     awaits_data: Cell<bool>,
     /// Whether any arrived since the last round of probes.
     has_sent: Cell<bool>,
-    /// When the first of the failed probes began.
-    silent_since: Cell<Option<Instant>>,
+    /// For how long probes have failed, without this process's own delays.
+    silence: Cell<Option<Duration>>,
+    activity: Rc<Notify>,
 }
 
 #[derive(Debug, Clone)]
@@ -48,14 +57,13 @@ pub(crate) type GatewayConnection = (Rc<Gateway>, TcpStream, SocketTls);
 
 impl Gateways {
     pub(crate) fn set_addresses(&self, addresses: &[SocketAddr]) {
-        let all = &mut *self.0.borrow_mut();
+        let all = &mut *self.all.borrow_mut();
         for removed in all.extract_if(.., |it| !addresses.contains(&it.address)) {
             removed.connections.reset_if(|_| true);
         }
         for &address in addresses {
             if all.iter().all(|it| it.address != address) {
-                let (connections, is_in_zone, awaits_data, has_sent, silent_since) =
-                    Default::default();
+                let (connections, is_in_zone, awaits_data, has_sent, silence) = Default::default();
                 let avoid_until = Cell::new(Instant::now());
                 all.push(Rc::new(Gateway {
                     address,
@@ -64,14 +72,15 @@ impl Gateways {
                     avoid_until,
                     awaits_data,
                     has_sent,
-                    silent_since,
+                    silence,
+                    activity: self.activity.clone(),
                 }));
             }
         }
     }
 
     pub(crate) fn set_in_zone(&self, address: SocketAddr, is_in_zone: bool) {
-        self.0
+        self.all
             .borrow()
             .iter()
             .filter(|it| it.address == address)
@@ -80,7 +89,7 @@ impl Gateways {
 
     /// A connection ends when its user gets another identity, or none.
     pub(crate) fn recheck_callers(&self, workloads: &Workloads) {
-        for gateway in self.0.borrow().iter() {
+        for gateway in self.all.borrow().iter() {
             gateway
                 .connections
                 .reset_if(|call| call.user.and_then(|it| workloads.caller(it)) != call.caller);
@@ -94,7 +103,7 @@ impl Gateways {
         own: &MachineTls,
         header: &MachineHeader,
     ) -> io::Result<GatewayConnection> {
-        let (mut order, now) = (self.0.borrow().clone(), Instant::now());
+        let (mut order, now) = (self.all.borrow().clone(), Instant::now());
         order.shuffle(&mut rand::rng());
         order.sort_by_key(|it| (it.avoid_until.get() > now, !it.is_in_zone.get()));
         let (mut untried, mut attempts) = (order.iter().enumerate(), FuturesUnordered::new());
@@ -105,7 +114,7 @@ impl Gateways {
                 untried.next().map(|(at, it)| async move { (at, it.handshake(own).await) }),
             );
             let (at, connected) =
-                match timeout(limits::GATEWAY_ATTEMPT_DELAY, attempts.next()).await {
+                match starvation::timeout(limits::GATEWAY_ATTEMPT_DELAY, attempts.next()).await {
                     Ok(Some(finished)) => finished,
                     Err(_) if cut_off.is_empty() || untried.len() > 0 => continue,
                     Ok(None) | Err(_) => break,
@@ -113,7 +122,8 @@ impl Gateways {
             let opened = async {
                 let (stream, tls) = connected?;
                 let requesting = machine::request(&stream, &tls, header);
-                let reply = timeout(limits::GATEWAY_RESPONSE_TIME_MAX, requesting).await??;
+                let reply =
+                    starvation::timeout(limits::GATEWAY_RESPONSE_TIME_MAX, requesting).await??;
                 io::Result::Ok((reply, (order[at].clone(), stream, tls)))
             };
             match opened.await {
@@ -136,19 +146,21 @@ impl Gateways {
 
     /// A machine that loses power resets nothing, so this does. Runs until dropped.
     pub(crate) async fn watch(&self) {
-        let mut ticks = interval(limits::GATEWAY_PROBE_TIME);
-        ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut due = Instant::now();
         loop {
-            ticks.tick().await;
-            let all = self.0.borrow().clone();
+            if !self.all.borrow().iter().any(|it| it.is_awaited()) {
+                self.activity.notified().await;
+                due = next_tick(limits::GATEWAY_PROBE_TIME);
+            }
+            sleep_until(due).await;
+            due = Instant::now() + limits::GATEWAY_PROBE_TIME;
+            let all = self.all.borrow().clone();
             if all.iter().filter(|it| it.needs_probe()).count() == 0 {
                 continue;
             }
             let has_other = join_all(all.iter().map(|it| it.probe())).await.contains(&true);
             for gateway in all {
-                let Some(silence) = gateway.silent_since.get().map(|it| it.elapsed()) else {
-                    continue;
-                };
+                let Some(silence) = gateway.silence.get() else { continue };
                 let ends_http = has_other && silence >= limits::HTTP_OUTAGE_MAX;
                 gateway
                     .connections
@@ -165,33 +177,39 @@ impl Gateway {
             configure(&stream);
             own.connect(&stream, None).await.map(|tls| (stream, tls))
         };
-        timeout(limits::CONNECT_TIMEOUT, connecting).await?
+        starvation::timeout(limits::CONNECT_TIMEOUT, connecting).await?
     }
 
     fn avoid(&self) {
         self.avoid_until.set(Instant::now() + limits::GATEWAY_AVOID_TIME);
     }
 
+    /// Whether a probe may become necessary without further data.
+    fn is_awaited(&self) -> bool {
+        self.silence.get().is_some() || (self.awaits_data.get() && !self.connections.is_empty())
+    }
+
     fn needs_probe(&self) -> bool {
         if self.has_sent.take() || self.connections.is_empty() {
-            self.silent_since.set(None);
+            self.silence.set(None);
             return false;
         }
-        self.awaits_data.get() || self.silent_since.get().is_some()
+        self.is_awaited()
     }
 
     /// Returns whether the gateway accepts connections. A draining one refuses, but is not silent.
     async fn probe(&self) -> bool {
-        let began = Instant::now();
-        let probed = timeout(limits::GATEWAY_PROBE_TIME, TcpStream::connect(self.address)).await;
+        let (began, connecting) = (Instant::now(), TcpStream::connect(self.address));
+        let probed = starvation::timeout(limits::GATEWAY_PROBE_TIME, connecting).await;
         let probed = probed.unwrap_or_else(|late| Err(late.into())).map_err(|error| error.kind());
         let is_silent =
             matches!(probed, Err(io::ErrorKind::TimedOut | io::ErrorKind::HostUnreachable));
         if is_silent && !self.has_sent.get() {
             self.avoid();
-            self.silent_since.update(|since| since.or(Some(began)));
+            let first = began.elapsed().min(limits::GATEWAY_PROBE_TIME);
+            self.silence.update(|it| Some(it.map_or(first, |it| it + limits::GATEWAY_PROBE_TIME)));
         } else {
-            self.silent_since.set(None);
+            self.silence.set(None);
             self.awaits_data.set(false);
         }
         probed.is_ok()
@@ -202,5 +220,9 @@ impl ByteCounter for Gateway {
     fn add_bytes(&self, _from_client: u64, from_gateway: u64) {
         self.awaits_data.set(from_gateway == 0);
         self.has_sent.update(|before| before || from_gateway > 0);
+        self.activity.notify_one();
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -9,8 +9,9 @@ use rialto_types::id::Revision;
 use rialto_types::snapshot::Snapshot;
 use rialto_wire::grpc::{Delta, Json};
 use rialto_wire::subscribe::{Assembler, DiskCache, EncodedSnapshot};
+use rialto_wire::ticks::{next_tick, tick};
 use tokio::sync::Mutex;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout_at;
 
 use crate::admin::AgentClient;
 use crate::limits;
@@ -50,7 +51,9 @@ impl Names {
             let mut assembler = Assembler::new(false);
             loop {
                 let offered = self.offered.take();
-                let Ok(delta) = timeout(limits::HEARTBEAT_INTERVAL, deltas.message()).await else {
+                // At least a second, so that an offered delta has had the time to arrive.
+                let due = next_tick(limits::REPORT_INTERVAL) + limits::REPORT_INTERVAL;
+                let Ok(delta) = timeout_at(due, deltas.message()).await else {
                     if offered > assembler.revision() {
                         break;
                     }
@@ -77,7 +80,7 @@ impl Names {
     /// Saves the names, and opens the listeners that have failed. Runs until dropped.
     pub(crate) async fn maintain(&self) {
         loop {
-            sleep(limits::REPORT_INTERVAL).await;
+            tick(limits::REPORT_INTERVAL).await;
             if self.host.listener_finding.borrow().is_some() {
                 self.listeners.borrow_mut().reconcile(&self.host, &self.current.borrow());
             }

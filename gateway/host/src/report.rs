@@ -9,6 +9,7 @@ use rialto_types::local::LocalCaller;
 use rialto_types::resource::host::NamePattern;
 use rialto_wire::identity;
 use rialto_wire::probe::probe_tcp;
+use rialto_wire::starvation;
 use tokio::time::timeout;
 
 use crate::limits;
@@ -55,6 +56,7 @@ async fn probe(service: &mut HostService) {
 fn findings(host: &HostState) -> Vec<Finding> {
     let (workloads, grant) = (host.workloads.borrow(), host.grant.borrow());
     let mut all = host.tls.identity.findings(identity::now());
+    all.extend(starvation::finding());
     all.extend(host.dns.findings.borrow().iter().cloned());
     all.extend(host.listener_finding.borrow().clone());
     all.extend(workloads.unknown_users.first().map(|user| {

@@ -14,6 +14,7 @@ use rialto_wire::enroll::{self, PeerAddresses};
 use rialto_wire::grpc::{IssueRequest, status_to_problem};
 use rialto_wire::identity::Identity;
 use rialto_wire::reload::{self, sockets};
+use rialto_wire::ticks::tick;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::LocalSet;
@@ -104,7 +105,7 @@ async fn serve(host: &Rc<HostState>, listener: TcpListener, contacts: PeerAddres
     };
     let reporting = async {
         loop {
-            sleep(limits::REPORT_INTERVAL).await;
+            tick(limits::REPORT_INTERVAL).await;
             report::refresh(host).await;
         }
     };

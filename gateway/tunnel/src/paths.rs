@@ -7,7 +7,7 @@ use std::time::Instant;
 use parking_lot::Mutex;
 use rialto_routing::choose::PeerId;
 use rialto_transport::delivery::{PathMonitor, PathProblem};
-use rialto_types::finding::{Finding, FindingLevel};
+use rialto_types::finding::{ABOUT_CONGESTION, ABOUT_THROTTLING, Finding, FindingLevel, PathEnds};
 use rialto_types::id::InstanceId;
 
 /// Clones share the paths.
@@ -37,8 +37,8 @@ impl PeerPaths {
         }
         let finding = |(problem, clusters)| {
             let (about, effect, fix) = describe(problem);
-            let clusters = Vec::from_iter(clusters).join(", ");
-            let text = format!("the path between {gateway} and {clusters} {effect}");
+            let ends = PathEnds { gateway: gateway.as_str(), clusters: Vec::from_iter(clusters) };
+            let text = format!("{ends} {effect}");
             Finding::new(about, FindingLevel::Warning, text).with_fix(fix)
         };
         clusters.into_iter().map(finding).collect()
@@ -48,12 +48,12 @@ impl PeerPaths {
 fn describe(problem: PathProblem) -> (&'static str, &'static str, &'static str) {
     match problem {
         PathProblem::UdpThrottled => (
-            "throttling",
+            ABOUT_THROTTLING,
             "has throttled UDP, so new calls use TCP; QUIC is tried again every ten minutes",
             "lift the rate limit for UDP on the tunnel's port, or set `tunnel.carriers: tcp`",
         ),
         PathProblem::Congested => (
-            "congestion",
+            ABOUT_CONGESTION,
             "is congested or throttled: packets wait for over 500 ms, or many are lost",
             "add bandwidth, or limit the bandwidth of large transfers with a TrafficPolicy",
         ),

@@ -107,6 +107,7 @@ fn the_guide_mentions_no_removed_metric() {
         "gateway/host/src/admin.rs",
         "api/wire/src/admin.rs",
         "api/wire/src/otlp.rs",
+        "api/wire/src/starvation.rs",
     ]
     .map(|file| fs::read_to_string(root().join(file)).expect("a readable source"));
     let rows = section.lines().filter(|line| line.starts_with("| `"));

@@ -9,6 +9,7 @@ use std::time::SystemTime;
 
 use crate::limits;
 use rialto_types::text;
+use rialto_wire::ticks::next_tick;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep_until};
 
@@ -97,7 +98,7 @@ impl Provider for StaticFile {
             });
             let polled = polling.await;
             self.polling = None;
-            self.next_poll = Some(Instant::now() + limits::STATIC_FILE_POLL);
+            self.next_poll = Some(next_tick(limits::STATIC_FILE_POLL));
             let (state, event) = polled.expect("reading the registry file does not panic");
             self.state = state;
             if let Some(event) = event {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use rialto_types::duration;
 use rialto_types::error::{Code, Problem};
@@ -127,6 +127,13 @@ impl Leases {
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
         self.services.values().flat_map(BTreeMap::values).map(|(_, until)| *until).min()
+    }
+
+    /// The agent stood still and read no heartbeats, so that time counts against no instance.
+    pub(super) fn handle_pause(&mut self, pause: Duration, now: Instant) {
+        for (registration, until) in self.services.values_mut().flat_map(BTreeMap::values_mut) {
+            *until = (*until + pause).min(now + registration.ttl);
+        }
     }
 
     /// Removes and returns the instances whose TTL has passed.

@@ -9,6 +9,7 @@ use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::format::Format;
 use rialto_types::id::ResourceName;
 use rialto_wire::digest::sha256;
+use rialto_wire::starvation::Pauses;
 use tokio::sync::{Mutex, Notify, watch};
 
 use crate::events::sleep_until;
@@ -164,13 +165,17 @@ impl Registrar {
 
     /// Removes instances whose heartbeats have stopped. Runs until dropped.
     pub async fn expire(&self) {
+        let mut pauses = Pauses::default();
         loop {
             let next = self.leases.lock().await.0.poll_timeout();
             tokio::select! {
-                () = self.changed.notified() => continue,
+                () = self.changed.notified() => {}
                 () = sleep_until(next) => {}
             }
             let mut guard = self.leases.lock().await;
+            if let Some(pause) = pauses.take() {
+                guard.0.handle_pause(pause, Instant::now());
+            }
             let expired = guard.0.expire(Instant::now());
             for Registration { service, address, .. } in &expired {
                 tracing::warn!(%service, %address, "a registration expired without a heartbeat");

@@ -74,6 +74,15 @@ fn a_heartbeat_extends_the_ttl() {
     assert_eq!(leases.poll_timeout(), Some(after(50)));
 }
 
+#[test]
+fn a_pause_of_the_agent_expires_no_registration() {
+    let (leases, now) = (&mut Leases::default(), Instant::now());
+    let after = |seconds| now + Duration::from_secs(seconds);
+    put(leases, "shop/web/80", "{}", now).expect("registered");
+    leases.handle_pause(Duration::from_secs(50), after(60));
+    assert_eq!(leases.poll_timeout(), Some(after(80)));
+}
+
 #[tokio::test]
 async fn an_endpoint_of_another_namespace_is_reported_and_after_the_upgrade_refused() {
     let file = "services:

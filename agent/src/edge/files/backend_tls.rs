@@ -6,6 +6,7 @@ use std::sync::Arc;
 use rialto_files::edge::FileObject;
 use rialto_routing::edge::TlsPolicies;
 use rialto_types::finding::{Finding, FindingLevel};
+use rialto_wire::ticks::tick;
 use tokio::sync::watch;
 
 use super::Directory;
@@ -37,6 +38,6 @@ pub(crate) async fn run(path: PathBuf, sender: watch::Sender<TlsUpdate>) {
             let policies = (is_known || findings.is_empty()).then(compile);
             send_if_changed(&sender, TlsUpdate { policies, findings });
         }
-        tokio::time::sleep(limits::STATIC_FILE_POLL).await;
+        tick(limits::STATIC_FILE_POLL).await;
     }
 }

@@ -5,9 +5,9 @@ use std::io;
 use std::net::IpAddr;
 
 use crate::limits;
+use rialto_wire::starvation::timeout;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::time::timeout;
 
 use super::SourceAddresses;
 

@@ -9,9 +9,9 @@ use crate::limits;
 use futures::future::join_all;
 use rialto_types::resource::service::Transport;
 use rialto_wire::limits::TUNNEL_PROBE_VERSION;
+use rialto_wire::starvation::timeout;
 use tokio::net::{TcpStream, UdpSocket, lookup_host};
 use tokio::sync::{mpsc, watch};
-use tokio::time::timeout;
 
 use super::registry::{ResolvedHosts, WantedHosts};
 use super::store::CacheUpdate;

@@ -3,13 +3,14 @@
 use std::future::Future;
 
 use rialto_types::error::{Chain, Problem};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use super::{Enrolled, Error, IdentityDir, PeerAddresses, build_enrolled};
 use crate::grpc::Credentials;
 use crate::identity::{self, Identity, KeyRequest};
 use crate::limits;
 use crate::subscribe::Backoff;
+use crate::ticks::next_tick;
 
 const CERTIFICATE: &str = "certificate";
 
@@ -39,8 +40,9 @@ pub async fn keep_renewed<I, F>(
             identity.set_renewal_rejection(None);
             // Wait in short steps, so that a suspend or a clock change does not delay renewal for
             // long.
-            let wait = now.age(validity.renew_at()).min(limits::RENEWAL_POLL);
-            let _ = timeout(wait, expected.changed()).await;
+            let renew_at = Instant::now() + now.age(validity.renew_at());
+            let until = renew_at.min(next_tick(limits::RENEWAL_POLL));
+            let _ = timeout_at(until, expected.changed()).await;
             continue;
         }
         match renew(&identity, &contacts, &issue).await {

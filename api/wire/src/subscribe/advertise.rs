@@ -17,6 +17,7 @@ use tokio::task::spawn_blocking;
 
 use super::disk::DiskCache;
 use crate::identity::DiskErrors;
+use crate::ticks::tick;
 use crate::{limits, reload};
 
 /// `IP:PORT` or `HOST:PORT`.
@@ -133,7 +134,7 @@ impl AdvertisedNames {
                 errors.record("advertised address", &stored);
                 saved = stored.map_or(saved, |()| bytes);
             }
-            tokio::time::sleep(limits::ADVERTISE_LOOKUP_INTERVAL).await;
+            tick(limits::ADVERTISE_LOOKUP_INTERVAL).await;
             self.refresh().await;
         }
     }

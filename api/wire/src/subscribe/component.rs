@@ -63,12 +63,13 @@ impl JoinedComponent {
         tasks.spawn(moving.map(|()| "control plane discovery"));
         let rejoining = rejoin(link.clone(), self.bootstrap, identity.clone(), dir.clone());
         tasks.spawn(rejoining.map(|()| "the replacement of an untrusted certificate"));
+        let renewing =
+            renew_imports(bridges.clone(), receiver.clone(), self.snapshot_status.subscribe());
+        tasks.spawn(renewing.map(|()| "the renewal of imports"));
         let snapshot =
             Config { bridges: bridges.clone(), dir: data_dir.clone(), agent: link.clone() };
         let snapshots = watch_snapshot(snapshot, receiver.clone(), self.snapshot_status);
         tasks.spawn(snapshots.map(|()| "the snapshot subscription"));
-        let renewing = renew_imports(bridges.clone(), receiver.clone());
-        tasks.spawn(renewing.map(|()| "the renewal of imports"));
         let table = TableConfig {
             channel: local.clone(),
             identity: identity.clone(),
@@ -113,6 +114,7 @@ async fn rejoin(link: AgentLink, source: BootstrapSource, identity: Identity, di
         return std::future::pending().await;
     };
     loop {
+        link.wait_down().await;
         tokio::time::sleep(limits::AGENT_LOST_AFTER / 2).await;
         if !link.is_lost() {
             continue;

@@ -6,13 +6,15 @@ use std::time::Duration;
 
 use rialto_types::error::{Code, Problem};
 use rialto_types::id::ServiceName;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout};
 
-use super::ConfigHandler;
+use super::{ConfigHandler, SubscriptionStatus};
 use crate::control_plane::ControlPlaneNodes;
 use crate::grpc::control_client::ControlClient;
 use crate::grpc::{ImportRequest, status_to_problem};
 use crate::limits;
+use crate::ticks::tick;
 
 /// The services that a component has used since it was last asked.
 #[derive(Debug, Clone)]
@@ -34,14 +36,20 @@ pub async fn request_import(
 
 /// Reports each service that is in use once in a quarter of the idle timeout. What cannot be
 /// reported is kept until it can be. Never returns.
-pub(super) async fn renew_imports(bridges: ControlPlaneNodes, receiver: Arc<dyn ConfigHandler>) {
+pub(super) async fn renew_imports(
+    bridges: ControlPlaneNodes,
+    receiver: Arc<dyn ConfigHandler>,
+    mut snapshot: watch::Receiver<SubscriptionStatus>,
+) {
     let mut reported: BTreeMap<ServiceName, Instant> = BTreeMap::new();
     let mut due: BTreeSet<ServiceName> = BTreeSet::new();
     loop {
-        sleep(limits::IMPORT_RENEWAL_INTERVAL).await;
+        tick(limits::IMPORT_RENEWAL_INTERVAL).await;
         let Some(UsedImports { idle_timeout, services }) = receiver.take_used_imports().await
         else {
             (reported, due) = Default::default();
+            // Only a message from the control plane can turn imports on request on.
+            let _ = snapshot.changed().await;
             continue;
         };
         let now = Instant::now();

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::limits;
-use crate::reload;
+use crate::{reload, starvation};
 use futures::future::BoxFuture;
 use prost::Message;
 use rialto_types::error::{Code, Problem};
@@ -169,7 +169,7 @@ impl SnapshotSession<'_> {
         let generation = self.bridges.replaced_generation();
         let (sender, mut incoming) = open_stream(channel, assembly, generation).await?;
         self.agent.control_plane_failure.send_replace(None);
-        let mut beat = HeartbeatTimer::default();
+        let mut beat = HeartbeatTimer::client();
         let mut takes_traffic = false;
         let mut bridge_reads = Format::FIRST;
         loop {
@@ -224,7 +224,8 @@ impl SnapshotSession<'_> {
     fn heartbeat(&self) -> Heartbeat {
         let trust = self.bridges.identity().trust_digest();
         let agent_lost = self.agent.is_lost();
-        Heartbeat { trust, agent_lost, ..Heartbeat::default() }
+        let starved_ms = starvation::starved_ms();
+        Heartbeat { trust, agent_lost, starved_ms, ..Heartbeat::default() }
     }
 
     /// Without valid shares, the gateway keeps its current ones and later falls back to an equal

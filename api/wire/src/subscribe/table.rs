@@ -78,6 +78,11 @@ impl AgentLink {
         self.down_since.borrow().is_some_and(|since| since.elapsed() >= limits::AGENT_LOST_AFTER)
     }
 
+    pub(super) async fn wait_down(&self) {
+        // Cannot fail, because `self` holds the sender.
+        let _ = self.down_since.subscribe().wait_for(Option::is_some).await;
+    }
+
     pub(super) async fn wait_connected(&self) {
         // Cannot fail, because `self` holds the sender.
         let _ = self.down_since.subscribe().wait_for(Option::is_none).await;
@@ -277,7 +282,7 @@ impl TableSession<'_> {
         if let Some(findings) = &mut findings {
             findings.mark_changed();
         }
-        let mut beat = HeartbeatTimer::default();
+        let mut beat = HeartbeatTimer::client();
         let mut reporter = FindingReporter::default();
         let mut probing = JoinSet::new();
         loop {

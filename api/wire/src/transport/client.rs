@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use crate::limits;
+use crate::{limits, starvation};
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use hyper_util::rt::TokioIo;
@@ -128,7 +128,7 @@ impl Dialer {
         let mut last = Error::NoAddress;
         for at in (0..count).map(|step| (first + step) % count) {
             let address = &self.addresses[at];
-            let attempt = timeout(within, self.attempt(address)).await;
+            let attempt = starvation::timeout(within, self.attempt(address)).await;
             match attempt.unwrap_or_else(|_| Err(self.timeout_error(address.clone(), within))) {
                 Ok(stream) => {
                     // If this connection is lost, try its address last: it is probably down.

@@ -357,6 +357,12 @@ impl Cluster {
     }
 
     /// The only leader of the highest term.
+    /// Whether the member would skip its next tick.
+    pub(super) fn is_resting(&self, member: u64) -> bool {
+        let running = &self.members[&member].running;
+        running.poll_timeout(&self.status(member)) > running.next_tick
+    }
+
     pub(super) fn leader(&self) -> u64 {
         let leaders = self.members.values().map(Member::status);
         leaders

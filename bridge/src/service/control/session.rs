@@ -24,7 +24,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tonic::{Status, Streaming};
 
-use super::{StreamEnded, build_heartbeat};
+use super::{StreamEnded, build_heartbeat, record_heartbeat};
 use crate::blocking::run_blocking;
 use crate::node::Node;
 use crate::service::join::await_agent_vacancy;
@@ -151,7 +151,7 @@ impl AgentSession {
         stream: StreamId,
     ) -> Result<Infallible, StreamEnded> {
         self.send_api_sources().await?;
-        let mut beat = HeartbeatTimer::default();
+        let mut beat = HeartbeatTimer::server();
         loop {
             let AgentMessage { message } = tokio::select! {
                 message = incoming.message() => message?.ok_or(StreamEnded::Closed)?,
@@ -287,11 +287,11 @@ impl AgentSession {
                     self.send_refusal(&Problem::new(Code::Unparsable, error.to_string())).await
                 }
             },
-            FromAgent::Heartbeat(Heartbeat { trust, .. }) => {
+            FromAgent::Heartbeat(heartbeat) => {
                 let cluster = self.cluster.clone();
                 let id = self.id.clone();
                 let key = SubscriberKey { cluster, role: Role::Agent, id };
-                self.node.liveness.lock().record_heartbeat(key, &trust, false, Instant::now());
+                record_heartbeat(&self.node, key, heartbeat);
                 Ok(())
             }
         }

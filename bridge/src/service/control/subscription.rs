@@ -15,14 +15,16 @@ use rialto_types::resource::cluster::trust_domain;
 use rialto_wire::grpc::bridge_message::Message as ToSubscriber;
 use rialto_wire::grpc::subscriber_message::Message as FromSubscriber;
 use rialto_wire::grpc::{
-    BridgeMessage, ExplainAnswer, ExplainQuestion, Heartbeat, SubscriberMessage, problem_to_status,
+    BridgeMessage, ExplainAnswer, ExplainQuestion, SubscriberMessage, problem_to_status,
 };
 use rialto_wire::heartbeat::{HeartbeatTick, HeartbeatTimer};
+use rialto_wire::starvation;
 use tokio::sync::{mpsc, oneshot};
 use tonic::{Status, Streaming};
 
 use super::tap_targets::{GatewayCall, TapTargets};
-use super::{StreamEnded, build_heartbeat};
+use super::{StreamEnded, build_heartbeat, record_heartbeat};
+use crate::hedge::first_response;
 use crate::limits;
 use crate::mutex::lock;
 use crate::node::Node;
@@ -77,17 +79,14 @@ impl Subscribers {
                 .map(|(_, sender)| sender.clone())
                 .collect()
         };
-        for sender in candidates {
-            let (reply, response) = oneshot::channel();
-            if sender.try_send((request.clone(), reply)).is_err() {
-                continue;
+        let attempts = candidates.into_iter().map(|sender| {
+            let ((reply, response), request) = (oneshot::channel(), request.clone());
+            async move {
+                sender.try_send((request, reply)).ok()?;
+                starvation::timeout(limits::EXPLAIN_TIMEOUT, response).await.ok()?.ok()
             }
-            if let Ok(Ok(response)) = tokio::time::timeout(limits::EXPLAIN_TIMEOUT, response).await
-            {
-                return Some(response);
-            }
-        }
-        None
+        });
+        first_response(attempts.collect()).await
     }
 }
 
@@ -183,7 +182,7 @@ impl Subscription {
         let mut shares = self.subscribers.quotas.watch_shares();
         let mut explains = self.subscribers.open_explain_queue(&self.key);
         let mut pending = PendingCalls::default();
-        let mut beat = HeartbeatTimer::default();
+        let mut beat = HeartbeatTimer::server();
         loop {
             tokio::select! {
                 message = incoming.message() => {
@@ -280,9 +279,8 @@ impl Subscription {
                     self.subscribers.quotas.record_demands(gateway, demands, Instant::now());
                 }
             }
-            FromSubscriber::Heartbeat(Heartbeat { trust, agent_lost, .. }) => {
-                let mut liveness = self.node.liveness.lock();
-                liveness.record_heartbeat(self.key.clone(), &trust, agent_lost, Instant::now());
+            FromSubscriber::Heartbeat(heartbeat) => {
+                record_heartbeat(&self.node, self.key.clone(), heartbeat);
             }
             FromSubscriber::Hello(_) => {}
         }

@@ -12,8 +12,8 @@ use rialto_types::api::tap::TapPoll;
 use rialto_types::error::Problem;
 use rialto_types::id::{GatewayName, Role};
 use rialto_wire::grpc::{ExplainAnswer, Json};
+use rialto_wire::starvation::timeout;
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::timeout;
 
 use crate::limits;
 use crate::mutex::lock;

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use rialto_types::resource::cluster::{ComponentContact, ContactState, SubscriberStatus};
 
 use super::report::{LivenessReport, SubscriberKey};
+use super::starvation;
 
 /// Merges the reports of all nodes. For each component, the node that saw it last wins. Components
 /// that have since shut down gracefully are left out.
@@ -27,6 +28,8 @@ pub fn merge(reports: &[LivenessReport]) -> LivenessReport {
     for agent in &mut agents {
         agent.health.sort_by(|a, b| a.service.cmp(&b.service));
     }
+    let standings: Vec<_> = heartbeats.into_values().cloned().collect();
+    starvation::clear_paths(&mut agents, &standings);
     let fleets = reports.iter().flat_map(|report| &report.fleets);
     let fleets = best_by_key(fleets, |it| (&it.cluster, &it.agent), |it| it.age_ms);
     LivenessReport {
@@ -35,7 +38,7 @@ pub fn merge(reports: &[LivenessReport]) -> LivenessReport {
         subscribers: subscribers.into_values().cloned().collect(),
         agents,
         left: left.into_values().cloned().collect(),
-        standings: heartbeats.into_values().cloned().collect(),
+        standings,
     }
 }
 

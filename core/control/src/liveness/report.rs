@@ -1,6 +1,7 @@
 //! The liveness report that control plane nodes exchange, and the queries on it.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use rialto_types::api::MemberRole;
 use rialto_types::finding::{AgentDiagnostics, Finding};
@@ -14,6 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use super::direct_access::add_direct_access;
 use super::fleets::FleetReport;
+use crate::limits;
 
 /// The liveness data that one node sends to another, or the merged data of all nodes.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -89,7 +91,18 @@ pub struct HeartbeatStatus {
     /// A digest of the CAs that it uses; empty from an earlier release.
     pub trust: String,
     pub agent_lost: bool,
+    /// How long it has lately waited for a CPU; 0 unless it is starved.
+    #[serde(default)]
+    pub starved_ms: u32,
     pub age_ms: u64,
+}
+
+impl HeartbeatStatus {
+    /// `None` unless the component is starved of CPU.
+    pub fn starved_for(&self) -> Option<Duration> {
+        let is_recent = Duration::from_millis(self.age_ms) <= limits::STARVATION_REPORT_TTL;
+        (is_recent && self.starved_ms > 0).then(|| Duration::from_millis(self.starved_ms.into()))
+    }
 }
 
 /// What a control plane node reports about itself. Empty from an earlier release.

@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use rialto_types::finding::{DiagnosticsReport, Finding};
+use rialto_types::finding::{DiagnosticsReport, Finding, FindingLevel};
 use rialto_types::id::Timestamp;
 use rialto_types::report::HealthSummary;
 use rialto_types::resource::cluster::GatewayAddress;
@@ -34,6 +34,57 @@ fn no_component_counts_as_connected_after_its_lease_expires() {
     let state = |now| liveness.report(None, now).subscribers[0].contact.state;
     assert_eq!(state(start), ContactState::Connected);
     assert_eq!(state(after(start, 7)), ContactState::Silent);
+}
+
+#[test]
+fn a_pause_of_the_node_expires_no_lease() {
+    let (mut liveness, start) = (LivenessTracker::default(), start());
+    liveness.subscriber_opened(key("gw-1"), start);
+    liveness.agent_opened(&east(), start);
+    liveness.handle_pause(Duration::from_secs(58), after(start, 60));
+    for (second, state) in [(60, ContactState::Connected), (65, ContactState::Silent)] {
+        let report = liveness.report(None, after(start, second));
+        assert_eq!(
+            [report.subscribers[0].contact.state, report.agents[0].contact.state],
+            [state; 2]
+        );
+    }
+}
+
+#[test]
+fn a_path_is_not_called_slow_while_one_of_its_ends_is_starved() {
+    let texts_with = |cluster: &str, role, id: &str, second| {
+        let (mut liveness, start) = (LivenessTracker::default(), start());
+        let findings = [
+            ("congestion", "the path between gw-1 and north, west is congested"),
+            ("throttling", "vm-2: the path between gw-2 and west has throttled UDP"),
+            ("packet size", "the path between gw-1 and west drops large packets"),
+        ];
+        let findings =
+            findings.map(|(about, text)| Finding::new(about, FindingLevel::Warning, text));
+        let report =
+            serde_json::json!({ "version": "0", "at": Timestamp::default(), "findings": findings });
+        let report = serde_json::from_value(report).expect("a report");
+        let stream = liveness.agent_opened(&east(), start);
+        liveness.set_agent_diagnostics(&east(), stream, report, Timestamp::default(), start);
+        let part = SubscriberKey { cluster: cluster.parse().expect("a name"), role, ..key(id) };
+        let trust = String::new();
+        let heartbeat =
+            HeartbeatStatus { part, trust, agent_lost: false, starved_ms: 900, age_ms: 0 };
+        liveness.record_heartbeat(heartbeat, start);
+        let merged = merge(&[liveness.report(None, after(start, second))]);
+        let findings = merged.agent_diagnostics(&east()).expect("reported").findings.iter();
+        findings.map(|it| it.text.clone()).collect::<Vec<_>>()
+    };
+    let all = texts_with("south", Role::Gateway, "gw-1", 1);
+    assert_eq!(all.len(), 3);
+    assert_eq!(texts_with("east", Role::Gateway, "gw-1", 1), all[1..]);
+    assert_eq!(
+        texts_with("west", Role::Gateway, "gw-9", 1),
+        ["the path between gw-1 and north is congested", &all[2]]
+    );
+    assert_eq!(texts_with("west", Role::Dns, "dns-1", 1), all);
+    assert_eq!(texts_with("west", Role::Gateway, "gw-9", 60), all, "the report is outdated");
 }
 
 #[test]
@@ -309,8 +360,6 @@ fn a_restarted_node_has_incomplete_liveness_for_one_lease() {
 
 #[test]
 fn agent_findings_are_reported_with_their_age_and_clock_skew() {
-    use rialto_types::finding::FindingLevel;
-
     let mut liveness = LivenessTracker::default();
     let start = start();
     let told = |at: u64, count: usize| DiagnosticsReport {

@@ -1,7 +1,7 @@
 //! Tracks the streams of the components that are connected to one control plane node.
 
 use std::collections::BTreeMap;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use rialto_types::finding::{AgentDiagnostics, DiagnosticsReport, Finding, FindingLevel};
 use rialto_types::format::Format;
@@ -162,6 +162,9 @@ impl LivenessTracker {
     pub fn subscriber_left(&mut self, key: SubscriberKey, now: Instant) {
         self.remove_expired(now);
         self.subscribers.remove(&key);
+        if let Some((_, heartbeat)) = self.heartbeats.get_mut(&key) {
+            heartbeat.starved_ms = 0;
+        }
         self.left.insert(key, now);
     }
 
@@ -263,17 +266,20 @@ impl LivenessTracker {
         self.fleets.insert((report.cluster.clone(), report.agent.clone()), (now, report));
     }
 
-    pub fn record_heartbeat(
-        &mut self,
-        part: SubscriberKey,
-        trust: &str,
-        agent_lost: bool,
-        now: Instant,
-    ) {
+    pub fn record_heartbeat(&mut self, mut heartbeat: HeartbeatStatus, now: Instant) {
         // A digest has 64 hex digits.
-        let trust = trust.chars().take(64).collect();
-        self.heartbeats
-            .insert(part.clone(), (now, HeartbeatStatus { part, trust, agent_lost, age_ms: 0 }));
+        heartbeat.trust = heartbeat.trust.chars().take(64).collect();
+        self.heartbeats.insert(heartbeat.part.clone(), (now, heartbeat));
+    }
+
+    /// This node stood still and read no heartbeats, so that time counts against no open stream.
+    pub fn handle_pause(&mut self, pause: Duration, now: Instant) {
+        let subscribers = self.subscribers.values_mut().map(|it| &mut it.lease);
+        let leases = subscribers.chain(self.agents.values_mut().map(|it| &mut it.lease));
+        let seen = leases.filter(|it| it.is_open).map(|it| &mut it.last_seen);
+        for at in seen.chain(self.fleets.values_mut().map(|(at, _)| at)) {
+            *at = now.min(*at + pause);
+        }
     }
 
     /// Reports everything tracked, with ages as of `now`. `member` is this node's own status.

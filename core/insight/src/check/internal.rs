@@ -1,14 +1,14 @@
 //! Checks of data that the REST API does not expose: the control plane nodes' own findings and
-//! clocks, the CAs, and the heartbeats of gateways and DNS proxies.
+//! clocks, the CAs, and the heartbeats of the other components.
 
 use std::time::Duration;
 
-use rialto_control::liveness::{HeartbeatStatus, NodeDiagnostics};
+use rialto_control::liveness::{HeartbeatStatus, NodeDiagnostics, SubscriberKey};
 use rialto_control::state::rotation::ca_name;
 use rialto_types::api::FederationStatus;
 use rialto_types::api::rotation::RotationPhase;
-use rialto_types::finding::FindingLevel;
-use rialto_types::id::{ClusterName, InstanceId, Timestamp};
+use rialto_types::finding::{Finding, FindingLevel};
+use rialto_types::id::{ClusterName, InstanceId, Role, Timestamp};
 use rialto_types::resource::cluster::ContactState;
 
 use super::{CheckOutcome, Level, text};
@@ -88,6 +88,23 @@ impl InternalStatus {
             )
         };
         lost.map(check).collect()
+    }
+
+    /// Names each agent, gateway, edge and DNS proxy that is kept waiting for a CPU.
+    pub(super) fn check_starvation(&self, status: &FederationStatus) -> Vec<CheckOutcome> {
+        let check = |heartbeat: &HeartbeatStatus| {
+            let waited = heartbeat.starved_for()?.as_secs_f64();
+            let SubscriberKey { cluster, role, id } = &heartbeat.part;
+            status.clusters.iter().find(|it| it.name == *cluster)?;
+            let Finding { text, fix, .. } = Finding::starvation();
+            let text =
+                format!("{cluster} {role} {id}  {text}: it lately waited {waited:.1} s or more");
+            let group = if *role == Role::Agent { "clusters" } else { "gateways and DNS proxies" };
+            let check = CheckOutcome::new(group, Level::Warning, text)
+                .with_subject(format!("CPU of {role} {cluster}/{id}"));
+            Some(CheckOutcome { fix, cause: Some("starvation".into()), ..check })
+        };
+        self.heartbeats.iter().filter_map(check).collect()
     }
 }
 

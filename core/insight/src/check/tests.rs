@@ -137,6 +137,34 @@ fn components_that_may_reconnect_after_a_node_loss_are_not_reported_failed() {
 }
 
 #[test]
+fn a_starved_component_is_named_with_the_next_step() {
+    let heartbeat = |cluster: &str, role: &str, starved_ms: u32, age_ms: u64| {
+        json!({ "cluster": cluster, "role": role, "id": "a", "trust": "", "agentLost": false,
+                "starvedMs": starved_ms, "ageMs": age_ms })
+    };
+    let heartbeats = json!([
+        heartbeat("east", "agent", 12_000, 500),
+        heartbeat("east", "gateway", 1_840, 500),
+        heartbeat("east", "dns", 0, 500),
+        heartbeat("vms", "gateway", 900, 134_000),
+        heartbeat("deleted", "gateway", 900, 500),
+    ]);
+    let heartbeats = serde_json::from_value(heartbeats).expect("heartbeats");
+    let internal = super::InternalStatus { heartbeats, ..Default::default() };
+    expect![[r#"
+        clusters
+          ! east agent a  it is starved of CPU, which delays all that it does: it lately waited 12.0 s or more
+              fix: raise its CPU limit and request, or move it to a less busy machine; the network is not the cause
+        gateways and DNS proxies
+          ! east gateway a  it is starved of CPU, which delays all that it does: it lately waited 1.8 s or more
+              fix: raise its CPU limit and request, or move it to a less busy machine; the network is not the cause
+
+        0 failed, 2 warnings, 0 skipped, 0 good
+    "#]]
+    .assert_eq(&render(&internal.check_starvation(&status())));
+}
+
+#[test]
 fn a_healthy_federation_has_only_ok_findings() {
     let mut status = status();
     status.members.truncate(1);

@@ -1,7 +1,8 @@
 //! The state machine of the agent's active health check for one endpoint.
 //!
 //! The owner sends a probe on [`HealthCheckEvent::Probe`] and reports the result with
-//! `handle_passed` or `handle_failed`. A probe without a result within the timeout has failed.
+//! `handle_passed` or `handle_failed`. The owner also times the probe, because only it knows how
+//! long it was itself kept waiting.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -12,8 +13,6 @@ use rialto_types::local::EndpointHealth;
 pub struct Config {
     /// From the start of one probe to the start of the next.
     pub interval: Duration,
-    /// Capped at `interval`.
-    pub timeout: Duration,
     /// Consecutive successes that make an unhealthy endpoint healthy.
     pub rise: u32,
     /// Consecutive failures that make a healthy endpoint unhealthy.
@@ -23,7 +22,6 @@ pub struct Config {
 /// An action or notification for the owner of a health check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HealthCheckEvent {
-    /// Start a probe; drop one that is still running.
     Probe,
     Changed(EndpointHealth),
 }
@@ -69,23 +67,16 @@ impl ActiveHealthCheck {
         self.record_result(EndpointHealth::Unhealthy, now);
     }
 
-    pub fn poll_timeout(&self) -> Instant {
+    /// When the next probe is due; `None` while one is running.
+    pub fn poll_timeout(&self) -> Option<Instant> {
         match self.state {
-            ProbeState::Waiting { until } => until,
-            ProbeState::Probing { since } => since + self.timeout(),
+            ProbeState::Waiting { until } => Some(until),
+            ProbeState::Probing { .. } => None,
         }
     }
 
     pub fn handle_timeout(&mut self, now: Instant) {
-        if now < self.poll_timeout() {
-            return;
-        }
-        if let ProbeState::Probing { .. } = self.state {
-            self.record_result(EndpointHealth::Unhealthy, now);
-        }
-        if let ProbeState::Waiting { until } = self.state
-            && until <= now
-        {
+        if self.poll_timeout().is_some_and(|due| due <= now) {
             self.state = ProbeState::Probing { since: now };
             self.events.push_back(HealthCheckEvent::Probe);
         }
@@ -95,12 +86,7 @@ impl ActiveHealthCheck {
         self.events.pop_front()
     }
 
-    fn timeout(&self) -> Duration {
-        self.config.timeout.min(self.config.interval)
-    }
-
     fn record_result(&mut self, result: EndpointHealth, now: Instant) {
-        // A late result was already counted as a timeout.
         let ProbeState::Probing { since } = self.state else { return };
         self.state = ProbeState::Waiting { until: (since + self.config.interval).max(now) };
         if result == self.health {

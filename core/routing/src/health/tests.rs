@@ -171,8 +171,7 @@ proptest! {
     fn a_health_check_respects_its_interval(results in prop::collection::vec((0..3_u8, 0..3_000_u64), 1..60)) {
         let mut now = World::new().now;
         let interval = Duration::from_secs(2);
-        let timeout = Duration::from_secs(1);
-        let mut check = ActiveHealthCheck::new(Config { interval, timeout, rise: 2, fall: 3 }, now);
+        let mut check = ActiveHealthCheck::new(Config { interval, rise: 2, fall: 3 }, now);
         let mut last_probe = None;
         for (result, wait_ms) in results {
             check.handle_timeout(now);
@@ -187,7 +186,7 @@ proptest! {
                 1 => check.handle_failed(now),
                 _ => {}
             }
-            prop_assert!(check.poll_timeout() >= now);
+            prop_assert!(check.poll_timeout().is_none_or(|due| due >= now));
             now += Duration::from_millis(wait_ms);
         }
     }

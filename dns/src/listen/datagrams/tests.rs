@@ -16,6 +16,17 @@ fn an_address_bound_by_another_resolver_is_not_shared() {
     assert_eq!(refused.kind(), io::ErrorKind::AddrInUse);
 }
 
+#[test]
+fn an_idle_socket_waits_for_a_query_or_for_its_stop() {
+    let bind = || DnsUdpSocket::bind(address(Ipv4Addr::LOCALHOST, 0), 1).expect("bound").remove(0);
+    let (queried, idle) = (bind(), bind());
+    let (stop, stopping) = io::pipe().expect("a pipe");
+    idle.socket.send_to(b"query", queried.address().expect("an address")).expect("sent");
+    queried.wait_for_query(&stop);
+    drop(stopping);
+    idle.wait_for_query(&stop);
+}
+
 /// A client accepts an answer only from the address that it queried.
 #[test]
 fn answers_are_sent_from_the_queried_address() {

@@ -300,7 +300,7 @@ impl World {
         lines.collect()
     }
 
-    /// `check start [interval=T] [timeout=T] [rise=N] [fall=N]`, `check pass|fail|tick`
+    /// `check start [interval=T] [rise=N] [fall=N]`, `check pass|fail|tick`
     fn check(&mut self, words: &mut Words<'_>) -> String {
         let now = self.now;
         let command = words.next();
@@ -308,7 +308,6 @@ impl World {
             let time = |text| duration::parse(text).expect("a duration");
             let config = Config {
                 interval: words.option("interval").map_or(Duration::from_secs(2), time),
-                timeout: words.option("timeout").map_or(Duration::from_secs(1), time),
                 rise: words.option("rise").map_or(1, parse),
                 fall: words.option("fall").map_or(2, parse),
             };
@@ -331,8 +330,8 @@ impl World {
             text.push_str(&format!("{word}, "));
         }
         let health = check.health();
-        let next = check.poll_timeout();
-        format!("{text}{health:?} until {}", self.show_time(next))
+        let next = check.poll_timeout().map_or("the result".into(), |at| self.show_time(at));
+        format!("{text}{health:?} until {next}")
     }
 
     fn show_time(&self, at: std::time::Instant) -> String {
