@@ -174,7 +174,7 @@ async fn handle(
         return text_response(StatusCode::OK, page, "text/html");
     }
     if let Some(size) = path.strip_prefix("/bytes/") {
-        return download(size);
+        return download(size).await;
     }
     if request.headers().get("content-type").is_some_and(|kind| kind == grpc::CONTENT_TYPE) {
         return grpc_response(&instance_info(arguments, caller));
@@ -282,7 +282,7 @@ async fn call_upstream(
     timeout(limits::REQUEST_TIMEOUT, exchange).await.unwrap_or(Err(RequestFailure::Timeout))
 }
 
-fn download(size: &str) -> Response<ResponseBody> {
+async fn download(size: &str) -> Response<ResponseBody> {
     let Some(size) = size.parse().ok().filter(|size| *size <= limits::DOWNLOAD_BYTES_MAX) else {
         let reply = format!("ask for at most {} bytes\n", limits::DOWNLOAD_BYTES_MAX);
         return text_response(StatusCode::BAD_REQUEST, reply, "text/plain");
@@ -290,7 +290,9 @@ fn download(size: &str) -> Response<ResponseBody> {
     let chunks = TestPayload::new(size).map(|chunk| Ok(Frame::data(chunk)));
     let mut response = Response::new(StreamBody::new(stream::iter(chunks)).boxed());
     let headers = response.headers_mut();
-    let checksum = format!("{:016x}", TestPayload::new(size).checksum());
+    // This can take seconds, during which health checks must be answered.
+    let checksum = tokio::task::spawn_blocking(move || TestPayload::new(size).checksum()).await;
+    let checksum = format!("{:016x}", checksum.expect("a checksum does not panic"));
     headers.insert(CHECKSUM_HEADER, checksum.parse().expect("hexadecimal is a header value"));
     headers.insert("content-length", size.into());
     response

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result};
 use serde_json::{Value, json};
 
+use super::limits::GATEWAY_WORKERS;
 use super::plan::{
     AddressPlan, App, BILLING_PORT, BOOKSTORE_PORT, BRIDGE_HOSTS, DemoSite, FLEET, Network,
     Workload, workloads,
@@ -123,6 +124,7 @@ impl DemoFiles {
             "agentSocket": self.agent_socket_path(site.name()),
             "tunnel": { "listen": plan.tunnel(site, host) },
             "admin": plan.gateway_admin(site, host),
+            "workers": GATEWAY_WORKERS,
         });
         self.add_tracing(&mut config);
         write(&self.config_path(&name), &config)
@@ -200,7 +202,7 @@ fn registry_of(site: DemoSite, plan: AddressPlan) -> Value {
                 // One service is not exported, to show that other clusters cannot resolve it.
                 "export": name != PRIVATE_SERVICE,
                 "ports": ports_of(&name),
-                "check": { "type": "http", "path": "/health", "interval": "1s", "timeout": "1s" },
+                "check": { "type": "http", "path": "/health", "interval": "2s", "timeout": "2s" },
                 "endpoints": endpoints,
             })
         })

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 
 use super::config_files::{DemoFiles, NAMESPACE, write};
 use super::federation::DemoFederation;
+use super::limits::GATEWAY_WORKERS;
 use super::plan::{AddressPlan, BOOKSTORE_PORT, DemoSite, EDGE_PORT};
 use super::process::ReadinessProbe;
 
@@ -78,6 +79,7 @@ fn config(files: &DemoFiles, plan: AddressPlan, site: DemoSite) -> Value {
         "addresses": [address],
         "tunnel": { "source": address },
         "admin": plan.edge_admin(site),
+        "workers": GATEWAY_WORKERS,
         // The host's listener checks no health path, so there is nobody to wait for.
         "handoverTimeMax": "0s",
     });

@@ -8,6 +8,7 @@ use anyhow::Result;
 use serde_json::{Value, json};
 
 use super::config_files::{DemoFiles, NAMESPACE, gateway_id, write};
+use super::limits::GATEWAY_WORKERS;
 use super::plan::{
     AddressPlan, BOOKSTORE_PORT, FLEET, GATEWAY_ADMIN_PORT, GATEWAY_HOSTS, Guest, HOST,
     SECOND_MACHINE,
@@ -54,6 +55,7 @@ fn gateway_machine(files: &DemoFiles, plan: AddressPlan) -> Result<Value> {
             "dataFolder": data.join("gateway"),
             "agentSocket": socket,
             "tunnel": { "listen": plan.tunnel(FLEET, GATEWAY_HOSTS[1]) },
+            "workers": GATEWAY_WORKERS,
         },
         "dns": {
             "id": "dns-2",

@@ -15,7 +15,7 @@ use std::process::{ExitCode, Stdio};
 use anyhow::{Context as _, Result};
 use nix::sys::signal::{SigSet, Signal, kill};
 use nix::unistd::{Pid, getpid};
-use tokio::runtime::Runtime;
+use tokio::runtime::{Builder, Runtime};
 
 use self::namespaces::{Namespaces, attach, enter};
 use self::plan::{AddressPlan, Network};
@@ -193,7 +193,7 @@ fn run_command(dir: &Path, command: DemoCommand) -> Result<ExitCode> {
             write!(std::io::stdout(), "{}", command.run(dir)?).context("could not print")?;
         }
         DemoCommand::App(arguments) => runtime()?.block_on(bookstore::run(arguments))?,
-        DemoCommand::Load(arguments) => load::runtime()?.block_on(load::run(arguments))?,
+        DemoCommand::Load(arguments) => runtime()?.block_on(load::run(arguments))?,
         DemoCommand::Inside(arguments) => return run_inner_process(dir, arguments),
         DemoCommand::Outside(arguments) => collector::run_relay(dir, &arguments)?,
         DemoCommand::Enter(arguments) => match enter::run(&arguments)? {},
@@ -203,8 +203,13 @@ fn run_command(dir: &Path, command: DemoCommand) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
+/// One thread is enough for each of the demo's own processes, and wakes no other for a request.
 fn runtime() -> Result<Runtime> {
-    Runtime::new().context("could not start the runtime")
+    Builder::new_current_thread()
+        .max_blocking_threads(limits::RESOLVING_MAX)
+        .enable_all()
+        .build()
+        .context("could not start the runtime")
 }
 
 /// Runs the outer process: locks the directory, opens the REST port, and waits for the inner

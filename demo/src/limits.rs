@@ -27,11 +27,17 @@ pub(crate) const COMMAND_REPLY_TIMEOUT: Duration = Duration::from_secs(60);
 pub(crate) const CLI_TIMEOUT: Duration = Duration::from_secs(75);
 /// The delay between retries of a command or request.
 pub(crate) const RETRY_DELAY: Duration = Duration::from_millis(50);
+/// The delay between commands that wait for a change that takes seconds. Each starts a process.
+pub(crate) const STATUS_POLL: Duration = Duration::from_millis(500);
 /// The timeout of a program run in the demo. It is just below `STEP_TIMEOUT`, so that the error
 /// names the program.
 pub(crate) const PROGRAM_TIMEOUT: Duration = Duration::from_secs(290);
 /// The longest duration that a demo option accepts.
 pub(crate) const DURATION_MAX: Duration = Duration::from_secs(3_600);
+
+/// Worker threads of each gateway and edge. The default, one for each core, suits a machine that
+/// runs one gateway; the demo runs eight.
+pub(crate) const GATEWAY_WORKERS: usize = 1;
 
 // REST from outside
 

@@ -59,10 +59,13 @@ pub(crate) fn run(command_socket: &Path, seed: u64) -> Result<()> {
     let mut switch = LinkSwitch::open(command_socket, seed)?;
     writeln!(std::io::stdout(), "{READY_LINE}").context("could not report readiness")?;
     loop {
-        let moved = switch.forward_batch(Instant::now());
-        switch.serve_commands();
-        if !moved {
-            switch.wait()?;
+        let readable = switch.wait()?;
+        for from in (0..switch.ports.len()).filter(|from| readable[*from]) {
+            switch.receive(from);
+        }
+        switch.deliver_due(Instant::now());
+        if readable[switch.ports.len()] {
+            switch.serve_commands();
         }
     }
 }
@@ -76,8 +79,6 @@ struct LinkSwitch {
     commands: UnixDatagram,
     /// By sender, then by receiver, in the order of `DemoSite::ALL`.
     shapers: Vec<Vec<Shaper<EthernetFrame>>>,
-    /// Buffers for reuse.
-    free: Vec<EthernetFrame>,
 }
 
 impl LinkSwitch {
@@ -91,61 +92,43 @@ impl LinkSwitch {
         let line = |number: usize| Shaper::new(Shape::default(), seed + number as u64, now);
         let lines = (0..sites).map(|from| (0..sites).map(|to| line(from * sites + to)).collect());
         let lines = lines.collect();
-        Ok(Self { ports, commands, shapers: lines, free: Vec::new() })
+        Ok(Self { ports, commands, shapers: lines })
     }
 
-    /// Delivers due frames and receives waiting ones, one batch each, so that neither starves.
-    fn forward_batch(&mut self, now: Instant) -> bool {
-        let mut moved = false;
-        for from in 0..self.ports.len() {
-            for to in 0..self.ports.len() {
-                moved |= self.deliver(from, to, now);
-            }
-            moved |= self.receive(from);
-        }
-        moved
-    }
-
-    fn deliver(&mut self, from: usize, to: usize, now: Instant) -> bool {
-        let mut count = 0;
-        while count < limits::LINK_BATCH_FRAMES
-            && let Some(frame) = self.shapers[from][to].poll_packet(now)
-        {
-            if send(self.ports[to].as_raw_fd(), &frame, MsgFlags::empty()).is_err() {
-                self.shapers[from][to].count_overflow();
-            }
-            self.free.push(frame);
-            count += 1;
-        }
-        count > 0
-    }
-
-    fn receive(&mut self, from: usize) -> bool {
-        for count in 0..limits::LINK_BATCH_FRAMES {
-            let mut frame = self.free.pop().unwrap_or_default();
-            frame.resize(FRAME_BYTES_MAX, 0);
-            let received = recv(self.ports[from].as_raw_fd(), &mut frame, MsgFlags::MSG_TRUNC);
-            let Ok(size) = received else {
-                self.free.push(frame);
-                return count > 0;
-            };
-            frame.truncate(size);
-            let line = destination_port(&frame).and_then(|to| self.shapers[from].get_mut(to));
-            let refused = match line {
-                Some(line) if size > FRAME_BYTES_MAX => {
-                    line.count_overflow();
-                    Some(frame)
+    /// Delivers one batch in each direction, so that none starves.
+    fn deliver_due(&mut self, now: Instant) {
+        for row in &mut self.shapers {
+            for (line, port) in row.iter_mut().zip(&self.ports) {
+                let mut count = 0;
+                while count < limits::LINK_BATCH_FRAMES
+                    && let Some(frame) = line.poll_packet(now)
+                {
+                    if send(port.as_raw_fd(), &frame, MsgFlags::empty()).is_err() {
+                        line.count_overflow();
+                    }
+                    count += 1;
                 }
-                Some(line) if line.shape().udp == Udp::Dropped && is_udp(&frame) => {
+            }
+        }
+    }
+
+    /// Receives one batch.
+    fn receive(&mut self, from: usize) {
+        let mut buffer = [0; FRAME_BYTES_MAX];
+        for _ in 0..limits::LINK_BATCH_FRAMES {
+            let received = recv(self.ports[from].as_raw_fd(), &mut buffer, MsgFlags::MSG_TRUNC);
+            let Ok(size) = received else { return };
+            let frame = &buffer[..size.min(FRAME_BYTES_MAX)];
+            match destination_port(frame).and_then(|to| self.shapers[from].get_mut(to)) {
+                Some(line) if size > FRAME_BYTES_MAX => line.count_overflow(),
+                Some(line) if line.shape().udp == Udp::Dropped && is_udp(frame) => {
                     line.count_dropped();
-                    Some(frame)
                 }
-                Some(line) => line.handle_packet(frame, Instant::now()).err(),
-                None => Some(frame),
-            };
-            self.free.extend(refused);
+                // The shaper counts what it drops.
+                Some(line) => drop(line.handle_packet(frame.to_vec(), Instant::now())),
+                None => {}
+            }
         }
-        true
     }
 
     fn serve_commands(&mut self) {
@@ -183,15 +166,18 @@ impl LinkSwitch {
         })
     }
 
-    fn wait(&self) -> Result<()> {
-        let now = Instant::now();
+    /// Sleeps until a frame is due or a socket is readable. Returns which sockets are readable: the
+    /// ports, then that of the commands.
+    fn wait(&self) -> Result<Vec<bool>> {
         let next = self.shapers.iter().flatten().filter_map(Shaper::poll_timeout).min();
-        let timeout = next.map(|due| due.saturating_duration_since(now));
+        let timeout = next.map(|due| due.saturating_duration_since(Instant::now()));
         let mut waited_on: Vec<_> =
             self.ports.iter().map(|port| PollFd::new(port.as_fd(), PollFlags::POLLIN)).collect();
         waited_on.push(PollFd::new(self.commands.as_fd(), PollFlags::POLLIN));
         match ppoll(&mut waited_on, timeout.map(TimeSpec::from_duration), None) {
-            Ok(_) | Err(Errno::EINTR) => Ok(()),
+            Ok(_) | Err(Errno::EINTR) => {
+                Ok(waited_on.iter().map(|socket| socket.any().unwrap_or(true)).collect())
+            }
             Err(errno) => Err(errno).context("could not wait for packets"),
         }
     }

@@ -21,7 +21,6 @@ use anyhow::{Context as _, Result, ensure};
 use http_body_util::BodyExt as _;
 use hyper::Response;
 use hyper::body::Incoming;
-use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{Barrier, mpsc};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep, timeout};
@@ -74,14 +73,6 @@ pub(crate) enum ConnectionMode {
     Fresh,
     /// Like `keep`, but close no connection until all have had a response
     Hold,
-}
-
-pub(crate) fn runtime() -> Result<Runtime> {
-    Builder::new_multi_thread()
-        .max_blocking_threads(limits::RESOLVING_MAX)
-        .enable_all()
-        .build()
-        .context("could not start the runtime")
 }
 
 pub(crate) async fn run(arguments: Arguments) -> Result<()> {

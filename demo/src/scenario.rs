@@ -47,9 +47,9 @@ async fn run_steps(
 ) -> Result<()> {
     /// The scenario continues after a failed step.
     macro_rules! step {
-        ($name:literal, $step:path) => {
+        ($name:literal, $step:path $(, $argument:expr)?) => {
             let begun = Instant::now();
-            let ended = timeout(STEP_TIMEOUT, $step(federation)).await;
+            let ended = timeout(STEP_TIMEOUT, $step(federation $(, $argument)?)).await;
             let ended = ended.unwrap_or_else(|_| Err(anyhow!("no end within {STEP_TIMEOUT:?}")));
             reporter.write($name, begun, ended)?;
         };
@@ -69,7 +69,8 @@ async fn run_steps(
     step!("vms loses the gateway machine with its active agent", machines::lose_gateway_machine);
     step!("the leader is killed, then all nodes", control::kill_nodes);
     step!("the control plane is stopped", control::control_plane_down);
-    step!("reviews shifts from v1 to v3", policy::shift);
+    let calls = if program == Program::Script { 10_000 } else { 1_000 };
+    step!("reviews shifts from v1 to v3", policy::shift, calls);
     step!("productpage may call reviews, other callers may not", policy::access);
     step!("west is drained and comes back", policy::drain);
     step!("history and revert", policy::revert);

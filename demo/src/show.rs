@@ -113,7 +113,7 @@ fn start_background_traffic(federation: &mut DemoFederation) -> Result<()> {
     let page = url("productpage", "/");
     federation.begin_load(DemoSite::East, "client", &page, &["--rate", "5", "--parallel", "2"])?;
     let stock = url(GRPC_SERVICE, "/books.Stock/Count");
-    federation.begin_load(DemoSite::Vms, "client", &stock, &["--rate", "5", "--grpc"])?;
+    federation.begin_load(DemoSite::Vms, "client", &stock, &["--rate", "2", "--grpc"])?;
     Ok(())
 }
 

@@ -42,14 +42,14 @@ fn frames_that_the_switch_cannot_forward_are_counted() -> anyhow::Result<()> {
     let line = |_| Shaper::new(Shape::default(), 1, Instant::now());
     let lines = vec![(0..2).map(line).collect()];
     let commands = UnixDatagram::unbound()?;
-    let mut switch = LinkSwitch { ports, commands, shapers: lines, free: Vec::new() };
+    let mut switch = LinkSwitch { ports, commands, shapers: lines };
     for size in [FRAME_BYTES_MAX + 1, FRAME_BYTES_MAX] {
         // Every byte is 1, so the frame is addressed to the second port.
         peer.send(&vec![1; size])?;
     }
-    assert!(switch.receive(0));
+    switch.receive(0);
     assert_eq!(switch.shapers[0][1].counters().overflowed, 1, "too large");
-    assert!(switch.deliver(0, 1, Instant::now() + limits::LINK_DELAY));
+    switch.deliver_due(Instant::now() + limits::LINK_DELAY);
     assert_eq!(switch.shapers[0][1].counters().overflowed, 2, "refused by the kernel");
     Ok(())
 }

@@ -67,6 +67,6 @@ async fn wait_for_takeover(federation: &DemoFederation) -> Result<Duration> {
             return Ok(begun.elapsed());
         }
         ensure!(begun.elapsed() < limits::TAKEOVER_TIME_MAX, "no agent took over: {cluster}");
-        sleep(limits::RETRY_DELAY).await;
+        sleep(limits::STATUS_POLL).await;
     }
 }

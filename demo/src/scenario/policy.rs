@@ -8,19 +8,19 @@ use crate::config_files::NAMESPACE;
 use crate::federation::{DemoFederation, REVIEWS_POLICY, reviews_policy, url};
 use crate::plan::DemoSite;
 
-pub(super) async fn shift(federation: &mut DemoFederation) -> Result<String> {
-    const COUNT: f64 = 10_000.0;
+pub(super) async fn shift(federation: &mut DemoFederation, calls: u32) -> Result<String> {
     const SHARE: f64 = 0.1;
     let tenth = ["shift", "books/reviews", "reviews-v1=90", "reviews-v3=10", "--wait"];
     federation.cli.run_ok(&tenth).await?;
     let reviews = url("reviews", "/about");
-    let many = ["--count", "10000", "--parallel", "16"];
+    let many = ["--count", &calls.to_string(), "--parallel", "16"];
     let report = federation.run_load(DemoSite::East, "client", &reviews, &many).await?;
-    ensure_all_ok(&report, COUNT as u64)?;
+    ensure_all_ok(&report, calls.into())?;
     let shifted = report.versions.get("v3").copied().unwrap_or_default();
-    let deviation = (COUNT * SHARE * (1.0 - SHARE)).sqrt();
-    let off = (shifted as f64 - COUNT * SHARE).abs() / deviation;
-    ensure!(off <= 5.0, "{shifted} of 10,000 by v3: {off:.1} standard deviations off");
+    let expected = f64::from(calls) * SHARE;
+    let deviation = (expected * (1.0 - SHARE)).sqrt();
+    let off = (shifted as f64 - expected).abs() / deviation;
+    ensure!(off <= 5.0, "{shifted} of {calls} by v3: {off:.1} standard deviations off");
     federation.cli.run_ok(&["shift", "books/reviews", "reviews-v3=100", "--wait"]).await?;
     for site in DemoSite::CLUSTERS {
         let few = ["--count", "40", "--parallel", "4", "--connections", "fresh"];
@@ -30,7 +30,7 @@ pub(super) async fn shift(federation: &mut DemoFederation) -> Result<String> {
         ensure!(by_v3 == 40, "`{site}` still sees others after `--wait`: {:?}", report.versions);
     }
     Ok(format!(
-        "{shifted} of 10,000 by v3 at 10 % ({off:.1} standard deviations); all by v3 in every \
+        "{shifted} of {calls} by v3 at 10 % ({off:.1} standard deviations); all by v3 in every \
          cluster when the command returns"
     ))
 }

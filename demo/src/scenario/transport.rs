@@ -80,6 +80,6 @@ async fn wait_for_transport(
             begun.elapsed() < limits::TRANSPORT_SWITCH_MAX,
             "not by {by} between east and west: {between:?}"
         );
-        sleep(limits::RETRY_DELAY).await;
+        sleep(limits::STATUS_POLL).await;
     }
 }
