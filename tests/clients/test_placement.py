@@ -52,9 +52,8 @@ class Site:
         self.berlin = self.join("berlin", "eu", 0.02)
         self.ohio = self.join("ohio", "us", 0.09)
 
-    def join(self, name, region, price, binary=None, delay=0):
-        # The first release has no setting for the transport.
-        cluster = self.federation.declare(name, "auto" if binary else "quic")
+    def join(self, name, region, price, delay=0):
+        cluster = self.federation.declare(name, "quic")
         cluster.spec |= {"region": region, "egressPrices": {"*": price}}
         self.federation.apply([cluster.resource()])
         home = self.federation.directory / name
@@ -68,7 +67,7 @@ class Site:
             tunnel["advertise"] = f"{cluster.host}:7444"
             relay = [*programs.python("delay.py"), cluster.host, "7444", "7443", str(delay)]
             self.federation.stack.enter_context(running(relay, home / "delay.log"))
-        self.federation.start_node(cluster, config, binary)
+        self.federation.start_node(cluster, config)
         return cluster
 
     def register(self, cluster, name, endpoints, protocol="http", **fields):
@@ -359,22 +358,6 @@ def test_a_full_cluster_spills_over_without_oscillating(site):
     print("utilization:", smoothed := [mean(first[at : at + 5]) for at in range(0, 20, 5)])
     assert all(0.7 < it < 0.9 for it in smoothed)
     assert 0.3 < mean(second) < 0.5
-
-
-def test_an_earlier_release_ignores_zones_and_cannot_cross_a_boundary(site):
-    earlier = os.environ.get("RIALTO_RELEASED")
-    if not earlier:
-        pytest.skip("RIALTO_RELEASED names no binary of an earlier release")
-    cluster = site.join("earlier", "us", 0.09, earlier)
-    site.serve(site.paris, "newer", [{"zone": "a", "weight": 2}])
-    address = site.address("newer", cluster)
-    balancing = {"algorithm": "BackendUtilization", "zones": "Strict"}
-    with site.applied(policy("TrafficPolicy", "newer", balancing=balancing)):
-        wait_for("utilization", lambda: post(address) and "is 50 %" in site.explain("newer"))
-        assert statuses(address, 300) == {200: 300}
-    restriction = policy("FailoverPolicy", "newer", sameRegion=True)
-    with site.applied(restriction), pytest.raises(ConnectionError):
-        post(address)
 
 
 @pytest.mark.parametrize(

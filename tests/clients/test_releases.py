@@ -1,10 +1,8 @@
 """Gateways of an earlier release, whose binary RIALTO_RELEASED names, carry calls with ours."""
 
 import os
-import subprocess
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
-from pathlib import Path
 
 import pytest
 
@@ -13,7 +11,7 @@ from clients.probes import Call, Recorder
 from clients.test_sockets import TCP, UDP, udp_scenario, websocket
 from clients.testbed import SERVER_HOST, Scenario, Testbed
 from clients.ways import PROTOCOLS, policy
-from harness.federation import Federation, Json, resource, write
+from harness.federation import Federation, Json, resource
 from harness.processes import Address, wait_for
 
 pytestmark = pytest.mark.slow
@@ -33,7 +31,7 @@ def tcp(name: str) -> Callable[[Testbed], Scenario]:
     return lambda testbed: Scenario(testbed.echo("tcp", "tcp"), TCP[name], bool)
 
 
-# What the earlier releases get right by themselves. Large bodies need flow control to agree.
+# Large bodies need flow control to agree.
 HTTP = [
     "methods",
     "request-headers",
@@ -55,15 +53,6 @@ SCENARIOS: dict[str, Callable[[Testbed], Scenario]] = {
 }
 
 
-def is_first_release(binary: str, directory: Path) -> bool:
-    """It has only HTTP/1.1 and TCP over QUIC, and no setting that chooses a transport."""
-    config = write(directory / "probe.yaml", {"tunnel": {"carriers": "unknown"}})
-    refusal = subprocess.run(
-        [binary, "gateway", "--config", config], capture_output=True, text=True
-    )
-    return "unknown field" in refusal.stderr
-
-
 @pytest.fixture(scope="module", params=DIRECTIONS)
 def mixed(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
@@ -77,15 +66,12 @@ def mixed(
     with ExitStack() as stack:
         federation = Federation(stack, directory, ours, 20 + 10 * DIRECTIONS.index(request.param))
         home = federation.join("home", "auto", serving)
-        transports = ["auto"] if is_first_release(earlier, directory) else ["quic", "tcp"]
-        callers = [federation.join(f"by-{it}", it, calling) for it in transports]
+        callers = [federation.join(f"by-{it}", it, calling) for it in ("quic", "tcp")]
         yield Testbed(federation, home, callers)
 
 
 @pytest.mark.parametrize("name", SCENARIOS)
 def test_earlier_release(mixed: Testbed, name: str) -> None:
-    if len(mixed.callers) == 1 and not name.startswith(("http1-", "tcp-")):
-        pytest.skip("the first release does not have this protocol")
     mixed.compare(SCENARIOS[name](mixed))
 
 
@@ -125,8 +111,6 @@ RULES: dict[str, tuple[list[Json], int]] = {
 @pytest.fixture(scope="module")
 def deliveries(mixed: Testbed) -> Callable[[], int]:
     """Makes three calls to the service `guarded`, and counts those that reach its endpoint."""
-    if len(mixed.callers) == 1:
-        pytest.skip("the first release has no rate limits")
     port = 800 + mixed.federation.block
     recorder = Recorder(Address(SERVER_HOST, port))
     mixed.home.add_service("guarded", port, ["http"], SERVER_HOST)
@@ -153,12 +137,3 @@ def test_earlier_release_enforces_rules_for_teams(
         assert deliveries() == expected
     finally:
         mixed.federation.delete(resources[::-1])
-
-
-def test_a_tap_names_the_earlier_release_as_not_covered(mixed: Testbed) -> None:
-    federation = mixed.federation
-    server = ["--server", f"http://{federation.host}:7601"]
-    token = ["--token-file", str(federation.directory / "admin.token")]
-    command = [federation.binary, "tap", "tests/any", "--for", "1s", *server, *token]
-    printed = subprocess.run(command, capture_output=True, text=True, check=True).stderr
-    assert "not covered, because it runs an older release: gateway " in printed

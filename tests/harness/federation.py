@@ -272,6 +272,7 @@ class Federation:
             "addresses": [cluster.host],
             "tunnel": {"carriers": cluster.transport},
             "admin": f"{cluster.host}:{ADMIN_PORTS['edge']}",
+            "workers": 1,
             "handoverTimeMax": "0s",
             "drainTimeMax": "1s",
             "clientStreamsMax": 4096,
@@ -325,6 +326,7 @@ def node_config(cluster: Cluster, home: Path) -> Json:
             "dataFolder": str(home / "gateway"),
             "agentSocket": socket,
             "tunnel": tunnel,
+            "workers": 1,
             "admin": f"{host}:9903",
         },
         "dns": {

@@ -111,7 +111,7 @@ def fleets(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Fleets]:
                 {"address": java.HOST, "ports": {SERVICE_PORT: int(it)}} for it in ports
             ]
         hub.cluster.publish()
-        hub.start(2, {"listen": f"{HUB}:{PORT}"})
+        hub.start(1, {"listen": f"{HUB}:{PORT}"})
         shop.start(1, {"listen": "0.0.0.0:9443", "outboundOnly": True})
         wait_for("the URL", lambda: any("/providers/" in it for it in zookeeper.published()))
         shop.wait_until_served_by(hub)

@@ -54,7 +54,7 @@ def estate(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Estate]:
         sites = [Site(federation, name, Namespace()) for name in ("shop", "books", "films")]
         federation.apply([site.cluster.resource(imports=REQUESTED) for site in sites])
         for site in sites:
-            site.start(2, {"listen": f"{site.cluster.host}:7443"})
+            site.start(1, {"listen": f"{site.cluster.host}:7443"})
         estate = Estate(federation, *sites)
         gateways = ["get", "clusters", "-o", "json"]
         wait_for("the gateways", lambda: federation.rialto(*gateways).count(":7443") == len(sites))

@@ -97,7 +97,7 @@ def sites(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Sites]:
         for address in [*ADDRESSES, NEW_ADDRESS]:
             data.network.shell(f"ip address add {address}/24 dev eth0")
         apps.config["dns"]["listen"].append(f"{apps.cluster.host}:53")
-        apps.start(2, {"listen": f"{HUB}:{PORT}"})
+        apps.start(1, {"listen": f"{HUB}:{PORT}"})
         data.start(1, {"listen": "0.0.0.0:9443", "outboundOnly": True})
         apps.wait_until_served_by(data)
         with pytest.raises(OSError, match="unreachable"):

@@ -1,7 +1,4 @@
 //! Runs this release beside an earlier one, whose binary `RIALTO_RELEASED` names.
-//!
-//! In these tests `west` advertises a TCP address for its tunnel, which the first releases cannot
-//! read.
 
 use std::collections::BTreeMap;
 use std::io::Write as _;
@@ -47,7 +44,7 @@ fn a_control_plane_can_be_downgraded_until_its_upgrade_is_finished() -> anyhow::
     let _pages = (setup.serve_page("east")?, setup.serve_page("west")?);
     setup.until_page("east", "west")?;
     setup.until_page("west", "east")?;
-    check_stored_tcp_address(&setup, REST)?;
+    wait_until("the address is stored", || Ok(tcp(&setup, REST)? == WEST_TCP))?;
     let services = setup.rialto(&["get", "services", "-o", "name"])?;
 
     drop(bridge);
@@ -114,7 +111,7 @@ fn control_plane_nodes_are_replaced_one_at_a_time() -> anyhow::Result<()> {
             let first = objects(1)?;
             Ok(first == objects(2)? && first == objects(3)?)
         })?;
-        check_stored_tcp_address(&setup, &rest(number))?;
+        wait_until("the address is stored", || Ok(tcp(&setup, &rest(number))? == WEST_TCP))?;
         if number > 1 {
             let refused = setup.rialto_at(&rest(number), &["upgrade", "finish"]).err();
             let refused = refused.context("an earlier member is in the way")?.to_string();
@@ -175,7 +172,7 @@ fn an_upgrade_and_a_downgrade_lose_no_call() -> anyhow::Result<()> {
 /// `west` runs the earlier release, `vms` this one, and `east` has stated policies and is gone.
 #[test]
 #[ignore = "needs an earlier release: run `make test-upgrade`"]
-fn an_earlier_gateway_follows_statements_and_weights_and_denies_under_jwt() -> anyhow::Result<()> {
+fn an_earlier_gateway_follows_statements_and_weights_and_verifies_jwts() -> anyhow::Result<()> {
     let released = released()?;
     let from_vms = json!({ "action": "ALLOW", "rules": [{ "from": [{ "clusters": ["vms"] }] }] });
     let stated = [
@@ -196,9 +193,7 @@ fn an_earlier_gateway_follows_statements_and_weights_and_denies_under_jwt() -> a
         setup.until_page(caller, home)?;
     }
     expect_status(&setup, ("west", "west"), "", "403")?;
-    if follows_cluster_weights(&released)? {
-        check_weighted_calls(&setup)?;
-    }
+    check_weighted_calls(&setup)?;
 
     let vectors: Value =
         serde_json::from_str(include_str!("../../../gateway/testdata/pyjwt.json"))?;
@@ -210,27 +205,14 @@ fn an_earlier_gateway_follows_statements_and_weights_and_denies_under_jwt() -> a
         let file = setup.write("jwt.yaml", &policy("AccessPolicy", home, spec))?;
         setup.rialto(&["apply", "-f", &file, "--take-over", "--wait"])?;
     }
-    // The release that added this command also verifies tokens.
-    let verifies = has_command(&released, "who-can-call")?;
-    let (without, with) = if verifies { ("401", "200") } else { ("403", "403") };
     for caller in ["west", "vms"] {
-        expect_status(&setup, (caller, "west"), "", without)?;
-        expect_status(&setup, (caller, "west"), token, with)?;
-        expect_status(&setup, (caller, "vms"), "", "401")?;
-        expect_status(&setup, (caller, "vms"), token, "200")?;
+        for home in ["west", "vms"] {
+            expect_status(&setup, (caller, home), "", "401")?;
+            expect_status(&setup, (caller, home), token, "200")?;
+        }
         setup.expect_page(caller, SHARED)?;
     }
     Ok(())
-}
-
-/// The first release has no routes to a single cluster. They were added together with rollouts.
-fn follows_cluster_weights(program: &str) -> anyhow::Result<bool> {
-    has_command(program, "rollout")
-}
-
-fn has_command(program: &str, command: &str) -> anyhow::Result<bool> {
-    let help = std::process::Command::new(program).args([command, "--help"]).output()?;
-    Ok(help.status.success())
 }
 
 /// Without the weights, `west` would serve all its own calls.
@@ -354,18 +336,6 @@ fn tcp(setup: &ManualSetup, rest: &str) -> anyhow::Result<Value> {
     let shown: Value = serde_json::from_str(&shown)?;
     let gateways = shown["status"]["gateways"].as_array().context("its gateways")?;
     Ok(gateways.first().map_or(Value::Null, |gateway| gateway["tcp"].clone()))
-}
-
-/// During an upgrade, the TCP address of `west` is stored only if the earlier release can read it,
-/// which the first release cannot.
-fn check_stored_tcp_address(setup: &ManualSetup, rest: &str) -> anyhow::Result<()> {
-    let status = setup.rialto_at(rest, &["upgrade", "-o", "json"])?;
-    let status: Value = serde_json::from_str(&status)?;
-    if status["stored"].as_u64().context("a format")? > 1 {
-        return wait_until("the address is stored", || Ok(tcp(setup, rest)? == WEST_TCP));
-    }
-    ensure!(tcp(setup, rest)?.is_null(), "the first release could not read it");
-    Ok(())
 }
 
 /// The configuration of one of three control plane nodes on one machine.

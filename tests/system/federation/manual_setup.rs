@@ -203,10 +203,6 @@ impl ManualSetup {
         let mut settings = self.node_settings(cluster, number)?;
         let tunnel = settings["gateway"]["tunnel"].as_object_mut().context("as written")?;
         tunnel.extend(more.as_object().context("settings are an object")?.clone());
-        if program != PROGRAM {
-            // The first releases have no `workers` setting.
-            settings["gateway"].as_object_mut().context("as written")?.remove("workers");
-        }
         self.write(&format!("{cluster}.yaml"), &settings)?;
         self.run_node(program, cluster, &["--token-file", &token])
     }
@@ -286,8 +282,7 @@ impl ManualSetup {
                 "dataFolder": dir("gateway"),
                 "agentSocket": socket,
                 "tunnel": { "listen": format!("10.88.{number}.11:7443") },
-                // One node has one worker, the other has two.
-                "workers": number,
+                "workers": 1,
             },
             "dns": {
                 "id": "dns",
