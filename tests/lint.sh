@@ -7,8 +7,7 @@ cd "$(dirname "$0")/.."
 exempt=(
   bench/{dns,http2,neighbours,udp}.py
   tests/telemetry/expressions.py
-  tests/overload.py
-  tests/interop/{register,websocket}.py
+  tests/interop/websocket.py
   tests/telemetry/{collector.go,whole.py}
 )
 # The Kubernetes checks are parts of one script and share its variables.

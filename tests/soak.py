@@ -12,22 +12,21 @@ import re
 import shutil
 import signal
 import statistics
-import subprocess
 import sys
 import tempfile
 import time
 from collections import Counter
 from collections.abc import Iterator
-from contextlib import ExitStack, suppress
+from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
-import yaml
+from harness.demo import CONSOLES, Demo, register, running_demo
+from harness.federation import Json, reference, resource
+from harness.processes import SEED, wait_for
 
-from harness.federation import Json, reference, resource, write
-from harness.processes import SEED, output_of, running, wait_for
-
-ENDPOINT = "10.89.2.9"
+# A busy machine must not make the endpoint look unhealthy.
+CHECK = {"type": "tcp", "interval": "10s", "timeout": "10s"}
 PORTS = {"http": 8001, "http2": 8002, "grpc": 8003, "tcp": 8004, "udp": 8005}
 # The calling clusters, and their transport to `west`.
 CALLERS = {"east": "quic", "vms": "tcp"}
@@ -46,89 +45,37 @@ class Usage(NamedTuple):
     descriptors: int
 
 
-class Demo:
-    """Has network namespaces and a directory of its own, so it can run beside other tests."""
+def transports(demo: Demo, cluster: str) -> set[str]:
+    """What the first gateway of a cluster uses to reach those of `west`."""
+    url = f"http://127.88.{1 if cluster == 'east' else 3}.11:9903/metrics"
+    metrics = demo.rialto("demo", "exec", cluster, "--as", "node", "--", "curl", "-sS", url)
+    lines = re.findall(r'^\w+_peer_carrier\{(.*"west".*)\} 1$', metrics, re.M)
+    return set(re.findall(r'carrier="(\w+)"', " ".join(lines)))
 
-    def __init__(self, stack: ExitStack, directory: Path) -> None:
-        self.stack = stack
-        self.directory = directory
-        self.folder = directory / "demo"
-        # A copy, so that a restart does not pick up a binary that was built in the meantime.
-        self.binary = str(shutil.copy(os.environ["RIALTO"], directory / "rialto"))
-        options = ["--folder", str(self.folder), "--network", "namespaces", "--rest", "127.0.0.1:0"]
-        log = directory / "demo.log"
-        process = stack.enter_context(running([self.binary, "demo", *options], log))
-        # The demo removes its directory when it ends.
-        stack.callback(self.keep_logs)
-        # It ends by itself if it does not get ready.
-        while "ready after" not in log.read_text():
-            if process.poll() is not None:
-                raise RuntimeError(f"the demo did not start: {log.read_text()}")
-            time.sleep(0.5)
-        wait_for("the demo's commands", lambda: self.run("ps"))
 
-    def keep_logs(self) -> None:
-        with suppress(FileNotFoundError):
-            shutil.copytree(self.folder / "logs", self.directory / "logs")
-        os.remove(self.binary)
+def restart(demo: Demo, name: str) -> None:
+    """`rialto demo stop` would kill the gateway before its time for open calls is over."""
+    began = time.monotonic()
+    process = gateway_process(demo, name)
+    os.kill(int(process.name), signal.SIGTERM)
+    wait_for(f"{name} to exit", lambda: has_exited(process))
+    wait_for(f"{name} to end", lambda: re.search(rf"{name} +ended", demo.rialto("demo", "ps")))
+    report(f"{name} ended after {time.monotonic() - began:.1f} s")
+    demo.rialto("demo", "start", name)
 
-    def command(self, name: str, *arguments: str) -> list[str]:
-        return [self.binary, "demo", name, "--folder", str(self.folder), *arguments]
 
-    def run(self, name: str, *arguments: str) -> str:
-        return output_of(self.command(name, *arguments))
+def gateway_process(demo: Demo, name: str) -> Path:
+    config = str(demo.folder / f"settings/{name}.yaml").encode()
+    for process in Path("/proc").glob("[0-9]*"):
+        with suppress(OSError):
+            arguments = (process / "cmdline").read_bytes().split(b"\0")
+            if arguments[1:2] == [b"gateway"] and config in arguments:
+                return process
+    raise RuntimeError(f"{name} does not run")
 
-    def start(self, cluster: str, *arguments: str) -> "subprocess.Popen[bytes]":
-        """Starts the Go program as a workload; its output goes to CLUSTER.log."""
-        command = self.command("exec", cluster, "--", f"{os.environ['PROGRAMS']}/go", *arguments)
-        return self.stack.enter_context(running(command, self.directory / f"{cluster}.log"))
 
-    def rialto(self, *arguments: str) -> str:
-        server = ["--server", "http://127.88.0.11:7601"]
-        token = ["--token-file", str(self.folder / "admin.token")]
-        return self.run("exec", "control", "--", self.binary, *arguments, *server, *token)
-
-    def register(self, name: str, ports: dict[str, int]) -> None:
-        """Puts a service into the registry of `west`, in place of one with that name."""
-        path = self.folder / "settings/west.registry.yaml"
-        registry = yaml.safe_load(path.read_text())
-        service = {
-            "namespace": "books",
-            "name": name,
-            "export": True,
-            "ports": [{"name": it, "port": port, "protocol": it} for it, port in ports.items()],
-            "endpoints": [{"address": ENDPOINT}],
-            # A busy machine must not make the endpoint look unhealthy.
-            "check": {"type": "tcp", "interval": "10s", "timeout": "10s"},
-        }
-        registry["services"] = [it for it in registry["services"] if it["name"] != name] + [service]
-        write(path, registry)
-
-    def transports(self, cluster: str) -> set[str]:
-        """What the first gateway of a cluster uses to reach those of `west`."""
-        url = f"http://127.88.{1 if cluster == 'east' else 3}.11:9903/metrics"
-        metrics = self.run("exec", cluster, "--as", "node", "--", "curl", "-sS", url)
-        lines = re.findall(r'^\w+_peer_carrier\{(.*"west".*)\} 1$', metrics, re.M)
-        return set(re.findall(r'carrier="(\w+)"', " ".join(lines)))
-
-    def restart(self, name: str) -> None:
-        """`rialto demo stop` would kill the gateway before its time for open calls is over."""
-        began = time.monotonic()
-        process = self.process(name)
-        os.kill(int(process.name), signal.SIGTERM)
-        wait_for(f"{name} to exit", lambda: has_exited(process))
-        wait_for(f"{name} to end", lambda: re.search(rf"{name} +ended", self.run("ps")))
-        report(f"{name} ended after {time.monotonic() - began:.1f} s")
-        self.run("start", name)
-
-    def process(self, name: str) -> Path:
-        config = str(self.folder / f"settings/{name}.yaml").encode()
-        for process in Path("/proc").glob("[0-9]*"):
-            with suppress(OSError):
-                arguments = (process / "cmdline").read_bytes().split(b"\0")
-                if arguments[1:2] == [b"gateway"] and config in arguments:
-                    return process
-        raise RuntimeError(f"{name} does not run")
+def go_program() -> str:
+    return f"{os.environ['PROGRAMS']}/go"
 
 
 def has_exited(process: Path) -> bool:
@@ -171,23 +118,24 @@ def disturbances(demo: Demo) -> Iterator[str]:
         else:
             file.write_text("\n---\n".join(map(json.dumps, resources(number))))
             demo.rialto("apply", "-f", str(file))
-        demo.register("changing", {"http": PORTS["http"], "tcp": 9000 + number % 100})
+        ports = {"http": PORTS["http"], "tcp": 9000 + number % 100}
+        register(demo.folder, "west", "changing", ports, check=CHECK)
         yield "configuration changes"
         if number % CHANGES_PER_RESTART == 1:
-            demo.restart(next(restarted))
+            restart(demo, next(restarted))
             yield "gateway restarts"
 
 
 def prepare(demo: Demo) -> None:
-    demo.run("link", "vms", "west", "--udp", "dropped")
-    demo.start("west", "soak-server", ENDPOINT)
-    demo.register("soak", PORTS)
+    demo.rialto("demo", "link", "vms", "west", "--udp", "dropped")
+    demo.start("west", go_program(), "soak-server", CONSOLES["west"])
+    register(demo.folder, "west", "soak", PORTS, check=CHECK)
     url = f"http://soak.books.svc.clusterset.local:{PORTS['http']}/"
     for cluster, transport in CALLERS.items():
 
         def is_ready(cluster: str = cluster, transport: str = transport) -> bool:
-            demo.run("exec", cluster, "--", "curl", "-sSf", "--noproxy", "*", "-m", "5", url)
-            return demo.transports(cluster) == {transport}
+            demo.curl(cluster, "--fail", "--max-time", "5", url)
+            return transports(demo, cluster) == {transport}
 
         wait_for(f"calls from {cluster} over {transport}", is_ready)
 
@@ -195,8 +143,9 @@ def prepare(demo: Demo) -> None:
 def soak(demo: Demo, seconds: int) -> list[str]:
     """Returns what went wrong."""
     prepare(demo)
-    processes = {name: demo.process(name) for name in WATCHED}
-    loads = [demo.start(cluster, "soak-load", str(seconds), str(SEED)) for cluster in CALLERS]
+    processes = {name: gateway_process(demo, name) for name in WATCHED}
+    command = [go_program(), "soak-load", str(seconds), str(SEED)]
+    loads = [demo.start(cluster, *command) for cluster in CALLERS]
     report(f"load runs for {seconds} s; logs are in {demo.directory}")
     samples: dict[str, list[Usage]] = {name: [] for name in WATCHED}
     done: Counter[str] = Counter()
@@ -259,13 +208,18 @@ def main() -> int:
     seconds = int(duration[1]) * {"s": 1, "m": 60, "h": 3600}[duration[2]] if duration else 0
     if seconds < 60:
         sys.exit("DURATION must be a minute or more, written like 90s, 10m or 1h")
-    if not Path(os.environ["PROGRAMS"], "go").exists():
+    if not Path(go_program()).exists():
         print("the load needs Go, which is not installed\nsoak: 0 passed, 0 failed, 1 skipped")
         return 0
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     directory = Path(tempfile.mkdtemp(prefix="rialto-soak-"))
-    with ExitStack() as stack:
-        problems = soak(Demo(stack, directory), seconds)
+    # A copy, so that a restart does not pick up a binary that was built in the meantime.
+    os.environ["RIALTO"] = shutil.copy(os.environ["RIALTO"], f"{directory}/copy")
+    try:
+        with running_demo(directory) as demo:
+            problems = soak(demo, seconds)
+    finally:
+        os.remove(os.environ["RIALTO"])
     if problems:
         print(*problems, f"logs are in {directory}", "soak: 0 passed, 1 failed", sep="\n")
         return 1

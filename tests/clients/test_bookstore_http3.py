@@ -12,9 +12,9 @@ from pathlib import Path
 import pytest
 
 from harness import programs
+from harness.demo import Demo, running_demo
 from harness.federation import reference, resource
 from harness.processes import Address, wait_for
-from manual.demo import Demo, running_demo
 from manual.examples import examples
 from manual.pages import DOCS, ROOT, blocks
 

@@ -56,9 +56,9 @@ def output_of(command: Command, stdin: str = "", timeout: float = PATIENCE_SECON
     return ended.stdout
 
 
-def wait_for(what: str, attempt: Callable[[], T | None]) -> T:
+def wait_for(what: str, attempt: Callable[[], T | None], seconds: float = PATIENCE_SECONDS) -> T:
     """Repeats `attempt` until it returns something true instead of failing."""
-    deadline = time.monotonic() + PATIENCE_SECONDS
+    deadline = time.monotonic() + seconds
     error: Exception | None = None
     while time.monotonic() < deadline:
         try:

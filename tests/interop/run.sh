@@ -3,9 +3,9 @@
 # interop cases of grpc-go, WebSockets over HTTP/1.1 and HTTP/2, and h2load. Needs Go, Python with
 # venv, Debian's nghttp2-client, and the namespaces that the demo needs.
 #
-#   RIALTO=target/debug/rialto tests/interop/run.sh [DIRECTORY]     DIRECTORY caches the programs
+# `make test-programs` runs it on a demo of tests/harness/demo.py.
 set -euo pipefail
-rialto="$(realpath "${RIALTO:-target/release/rialto}")" programs="$(realpath -m "${1:-target/test-programs}")"
+programs="$(realpath -m "${CARGO_TARGET_DIR:-target}/test-programs")"
 cd "$(dirname "$0")"
 
 grpc=google.golang.org/grpc/interop
@@ -14,8 +14,6 @@ grpc=google.golang.org/grpc/interop
 "$programs/bin/pip" install --quiet --requirement requirements.txt
 
 folder="$(mktemp -d)"
-chmod 0755 "$folder"
-demo() { "$rialto" demo "$1" --folder "$folder/demo" "${@:2}"; }
 children=()
 finish() {
   local code=$?
@@ -25,20 +23,20 @@ finish() {
   rm -rf "$folder"
 }
 trap finish EXIT
-"$rialto" demo --folder "$folder/demo" --rest 127.0.0.1:0 >"$folder/log" 2>&1 &
-children+=($!)
-until demo ps >/dev/null 2>&1; do kill -0 "${children[0]}"; done
 
-# The servers use a free workload address of `vms`. The registry file is saved as an editor would.
+# The servers use a free workload address of `vms`.
 endpoint=10.89.3.9
-registry="$folder/demo/settings/vms.registry.yaml"
-"$programs/bin/python" register.py "$registry" "$endpoint" grpc-go:10000:grpc chat:8000:http
-serve() { demo exec vms -- "$@" >>"$folder/log" 2>&1 & children+=($!); }
+python -c 'import os, pathlib
+from harness.demo import register
+folder = pathlib.Path(os.environ["RIALTO_DEMO_FOLDER"])
+register(folder, "vms", "grpc-go", {"grpc": 10000})
+register(folder, "vms", "chat", {"http": 8000})'
+serve() { "$RIALTO" demo exec vms -- "$@" >>"$folder/log" 2>&1 & children+=($!); }
 serve "$programs/server" --port 10000
 serve "$programs/bin/python" websocket.py serve "$endpoint" 8000
 
 host="grpc-go.books.svc.clusterset.local"
-call() { demo exec east -- timeout 60 "$@"; }
+call() { "$RIALTO" demo exec east -- timeout 60 "$@"; }
 until call "$programs/client" --server_host "$host" --server_port 10000 --test_case empty_unary \
   >/dev/null 2>&1; do kill -0 "${children[@]}"; done
 

@@ -1,18 +1,27 @@
 """Runs the manual's `console` blocks, page after page, on one demo."""
 
+import json
 import re
 import time
 from collections.abc import Iterator
+from contextlib import closing
+from http.client import HTTPConnection
 from pathlib import Path
 
 import pytest
 
-from manual.demo import Demo, running_demo
+from harness.demo import Demo, running_demo
+from harness.processes import PATIENCE_SECONDS
 from manual.examples import Example, examples, match
 from manual.pages import blocks, manual, name_of
 
 # For a repeated command; the slowest effect that a page waits for is a failback of ten seconds.
 SETTLE_SECONDS = 30
+CHANGED_KINDS = (
+    "clusters workspaces serviceexports httproutes tcproutes udproutes "
+    "accesspolicies failoverpolicies trafficpolicies tenants roles rolebindings apitokens "
+    "guardrails servicesubsets servicealiases externalservices"
+)
 PAGES = [page for page in manual() if any(it.language == "console" for it in blocks(page))]
 
 
@@ -20,6 +29,18 @@ PAGES = [page for page in manual() if any(it.language == "console" for it in blo
 def demo(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Demo]:
     with running_demo(tmp_path_factory.mktemp("manual")) as started:
         yield started
+
+
+def resources(demo: Demo) -> set[str]:
+    """The kind, name and spec of every resource that a page may change."""
+    token = Path(demo.variables["RIALTO_TOKEN_FILE"]).read_text().strip()
+    address = demo.variables["RIALTO_SERVER"].removeprefix("http://")
+    items = []
+    with closing(HTTPConnection(address, timeout=PATIENCE_SECONDS)) as api:
+        for kind in CHANGED_KINDS.split():
+            api.request("GET", f"/api/v1/{kind}", headers={"Authorization": f"Bearer {token}"})
+            items += json.load(api.getresponse())["items"]
+    return {f"{it['kind']} {it['metadata']['name']} {it.get('spec')}" for it in items}
 
 
 def run(demo: Demo, directory: Path, example: Example, revisions: dict[str, str]) -> str | None:
@@ -44,7 +65,7 @@ def run(demo: Demo, directory: Path, example: Example, revisions: dict[str, str]
 @pytest.mark.slow
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.stem)
 def test_examples_work_on_the_demo(demo: Demo, page: Path, tmp_path: Path) -> None:
-    before = demo.resources()
+    before = resources(demo)
     revisions: dict[str, str] = {}
     failures = []
     for block in blocks(page):
@@ -54,7 +75,7 @@ def test_examples_work_on_the_demo(demo: Demo, page: Path, tmp_path: Path) -> No
         for example in examples(block) if block.language == "console" else []:
             if difference := run(demo, tmp_path, example, revisions):
                 failures.append(f"{name_of(page)}:{example.line}: {difference}")
-    if left := demo.resources() ^ before:
+    if left := resources(demo) ^ before:
         failures.append(f"{name_of(page)} does not undo its changes to {sorted(left)}")
     if failures:
         pytest.fail("\n".join(failures), pytrace=False)

@@ -11,7 +11,6 @@ pub(crate) mod manual_setup;
 pub(crate) mod programs;
 pub(crate) mod rate_limits;
 pub(crate) mod restart;
-pub(crate) mod rollout;
 pub(crate) mod top;
 pub(crate) mod traces;
 pub(crate) mod traffic_policy;

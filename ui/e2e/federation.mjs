@@ -1,6 +1,7 @@
 // Browser tests against a real federation (`rialto demo`): failures show up in the web UI, and its
 // actions take effect. Everything after the sign-in is done by keyboard.
 
+import { readFileSync } from 'node:fs';
 import { launch } from './browser.mjs';
 import {
   SIZES,
@@ -12,12 +13,12 @@ import {
   shot,
   tabTo,
 } from './checks.mjs';
-import { startDemo } from './demo.mjs';
+import { joinDemo } from './demo.mjs';
 
 /** A gateway counts as unreachable only after its lease expires, and debug builds are slow. */
 const SEEN_MS = 90_000;
 
-const demo = await startDemo();
+const demo = await joinDemo();
 const browser = await launch();
 const context = await browser.newContext({
   viewport: { width: 1440, height: 900 },
@@ -109,7 +110,10 @@ const checks = [
   [
     'the_link_of_the_demo_signs_in',
     async () => {
-      await page.goto(demo.link);
+      const log = process.env.RIALTO_DEMO_LOG;
+      const printed = log && readFileSync(log, 'utf8').match(/http:\S+#code=\S+/)?.[0];
+      expect(!log || Boolean(printed), 'the demo printed no link');
+      await page.goto(printed || demo.link);
       await page.getByRole('heading', { level: 1 }).waitFor();
       expect(!page.url().includes('code'), `the code is still in ${page.url()}`);
       await page.locator('.overview-say[data-level="healthy"]').waitFor();
@@ -161,6 +165,26 @@ const checks = [
         .waitFor();
       await demo.command('start', 'vms.ratings-1');
       await page.locator('h1 .level[data-level="healthy"]').waitFor();
+    },
+  ],
+  [
+    'calls_fail_over_when_a_cluster_loses_its_last_endpoint',
+    async () => {
+      const url = 'http://details.books.svc.clusterset.local:9080/about';
+      const untilServedBy = (/** @type {string} */ cluster) => {
+        const script = `until curl -s ${url} | grep -q '"cluster":"${cluster}"'; do sleep 0.2; done`;
+        return demo.command('exec', 'east', '--', 'timeout', '90', 'sh', '-c', script);
+      };
+      await demo.command('kill', 'east.details-1');
+      await jump('books details', 'books/details', '/services/books/details');
+      await page
+        .getByText(/0 of 1 endpoints in east are healthy/)
+        .first()
+        .waitFor();
+      await untilServedBy('west');
+      await demo.command('start', 'east.details-1');
+      await page.locator('h1 .level[data-level="healthy"]').waitFor();
+      await untilServedBy('east');
     },
   ],
   [
@@ -413,37 +437,6 @@ const checks = [
     },
   ],
   [
-    'every_page_of_a_real_federation_in_both_themes_at_three_sizes',
-    async () => {
-      const pages = {
-        overview: '/',
-        services: '/services',
-        service: '/services/books/reviews',
-        clusters: '/clusters',
-        cluster: '/clusters/west',
-        topology: '/topology',
-        table: '/topology?show=table',
-        changes: '/changes',
-        access: '/access',
-        teams: '/teams',
-        tokens: '/tokens',
-        nodes: '/control-plane',
-        explain: '/services/books/details?tab=routing',
-      };
-      for (const [name, path] of Object.entries(pages)) {
-        await page.goto(demo.address + path);
-        await page.locator('h1').waitFor();
-        await page.locator('[aria-label^="Loading"]').waitFor({ state: 'detached' });
-        if (name === 'topology') await page.locator('.map-node').first().waitFor();
-        if (name === 'explain') {
-          await page.getByRole('button', { name: 'Explain' }).click();
-          await page.locator('.explain-steps li').first().waitFor();
-        }
-        await inEveryLook(page, `demo-${name}`, SIZES);
-      }
-    },
-  ],
-  [
     'the_console_is_silent',
     async () => {
       expect(output.length === 0, `the console says: ${output.join('; ')}`);
@@ -504,5 +497,4 @@ try {
   await run('federation', checks, async () => page);
 } finally {
   await browser.close();
-  await demo.stop();
 }

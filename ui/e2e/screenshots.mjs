@@ -2,13 +2,13 @@
 
 import { fileURLToPath } from 'node:url';
 import { launch } from './browser.mjs';
-import { startDemo } from './demo.mjs';
+import { joinDemo } from './demo.mjs';
 
 /** Long enough for charts to have something to show. */
 const RUN_MS = 150_000;
 const FAILING_MS = 45_000;
 
-const demo = await startDemo();
+const demo = await joinDemo();
 const browser = await launch();
 try {
   const context = await browser.newContext({
@@ -42,5 +42,4 @@ try {
   await page.screenshot({ path: docs('page-service') });
 } finally {
   await browser.close();
-  await demo.stop();
 }

@@ -4,9 +4,9 @@
 import { launch } from './browser.mjs';
 import { accessible, consoleErrors, expect, fitsScreen, run, shot } from './checks.mjs';
 import { TIMEOUT_MS } from './checks.mjs';
-import { startDemo } from './demo.mjs';
+import { joinDemo } from './demo.mjs';
 
-const demo = await startDemo();
+const demo = await joinDemo('shop');
 const browser = await launch();
 const page = await browser.newPage({
   viewport: { width: 1440, height: 900 },
@@ -43,6 +43,19 @@ async function confirm(verb, reason) {
   await dialog.waitFor({ state: 'detached' });
 }
 
+/** Starts a rollout of `reviews` to its third version. @param {string} reason */
+async function startRollout(reason) {
+  await openService('reviews');
+  await button('Start a rollout…').click();
+  await field('Move traffic to').selectOption('reviews-v3');
+  await field('Steps, in percent').fill('50, 100');
+  await field('Time per step').fill('10s');
+  await field('Minimum requests per step').fill('3');
+  await dialog.getByText("--steps 50,100 --every 10s --guard 'errors<1%' --requests 3").waitFor();
+  await shot(page, 'owner-rollout-start');
+  await confirm('Start rollout', reason);
+}
+
 /** Calls a service from `east` as `books/console`. @param {string} service @param {string[]} headers */
 async function call(service, ...headers) {
   const url = `http://${service}.books.svc.clusterset.local:9080/about`;
@@ -69,8 +82,7 @@ const checks = [
   [
     'is_offered_only_what_the_role_allows',
     async () => {
-      const { stdout } = await demo.command('sign-in', 'shop');
-      await page.goto(/http:\S+/.exec(stdout)?.[0] ?? '');
+      await page.goto(demo.link);
       await link('Resources').first().click();
       await link('HTTPRoute').waitFor();
       await page.getByRole('link', { name: /^Route requests/ }).waitFor();
@@ -170,21 +182,31 @@ const checks = [
     },
   ],
   [
-    'runs_a_canary',
+    'a_failing_canary_rolls_back_by_itself',
     async () => {
-      await openService('reviews');
-      await button('Start a rollout…').click();
-      await field('Move traffic to').selectOption('reviews-v3');
-      await field('Steps, in percent').fill('50, 100');
-      await field('Time per step').fill('10s');
-      await field('Minimum requests per step').fill('3');
-      await dialog
-        .getByText("--steps 50,100 --every 10s --guard 'errors<1%' --requests 3")
-        .waitFor();
-      await shot(page, 'owner-rollout-start');
-      await confirm('Start rollout', 'release v3');
+      // Only the newer versions of `reviews` call `ratings`.
+      await demo.command('kill', 'vms.ratings-1');
+      await startRollout('release v3 too early');
+      await panel('Rollout').getByText('rolled back', { exact: true }).waitFor();
+      await panel('Rollout').getByText('errors<1%').waitFor();
+      await demo.command('start', 'vms.ratings-1');
+      await panel('Rollout').getByRole('button', { name: 'Dismiss' }).click();
+      await panel('Rollout').waitFor({ state: 'detached' });
+      const response = await call('reviews');
+      expect(response.includes('"version":"v1"'), `after the rollback a call gets ${response}`);
+    },
+  ],
+  [
+    'a_good_canary_gets_all_calls',
+    async () => {
+      await openService('ratings');
+      await page.locator('h1 .level[data-level="healthy"]').waitFor();
+      await startRollout('release v3');
       await panel('Rollout').getByText('✓ 50 %').waitFor();
       await shot(page, 'owner-rollout');
+      await panel('Rollout').getByText('done', { exact: true }).waitFor();
+      const response = await call('reviews');
+      expect(response.includes('"version":"v3"'), `after the rollout a call gets ${response}`);
     },
   ],
   [
@@ -219,5 +241,4 @@ try {
   await run('service_owner', checks, async () => page);
 } finally {
   await browser.close();
-  await demo.stop();
 }

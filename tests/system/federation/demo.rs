@@ -19,8 +19,10 @@ pub(crate) const PROGRAM: &str = match option_env!("RIALTO_UNDER_TEST") {
 };
 const SERVER: &str = "10.88.2.11:9081";
 
-/// The poll interval of `wait_until`, long enough to leave the CPU to the processes under test.
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// `wait_until` pauses for a quarter of the time that it has waited, within these limits. Each
+/// attempt starts processes, which take the CPU from those under test.
+const POLL_INTERVAL_MIN: Duration = Duration::from_millis(50);
+const POLL_INTERVAL_MAX: Duration = Duration::from_secs(1);
 /// Only a hang reaches this timeout, even on a slow machine.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(180);
 
@@ -166,7 +168,9 @@ pub(crate) fn wait_until(
     let begun = Instant::now();
     while !holds()? {
         ensure!(begun.elapsed() < WAIT_TIMEOUT, "waited in vain: {what}");
-        std::thread::park_timeout(POLL_INTERVAL);
+        std::thread::park_timeout(
+            (begun.elapsed() / 4).clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX),
+        );
     }
     Ok(())
 }

@@ -7,9 +7,8 @@ use std::process::{Command, Stdio};
 use anyhow::{Context as _, ensure};
 use serde_json::{Value, json};
 
-use crate::federation::demo::{
-    ChildGuard, PROGRAM, demo, demo_output, lock_demo, need_namespaces, register, wait_until,
-};
+use crate::federation::demo::{ChildGuard, PROGRAM, demo, demo_output, register, wait_until};
+use crate::support::running_demo::RunningDemo;
 
 const URL: &str = "http://six.books.svc.clusterset.local:9080";
 /// Workloads that speak gRPC, and their addresses.
@@ -26,13 +25,8 @@ const WEST: [(&str, &str); 3] = [
 
 #[test]
 fn calls_are_balanced_over_the_nearest_endpoints_through_a_rolling_update() -> anyhow::Result<()> {
-    need_namespaces()?;
-    let _lock = lock_demo();
-    let parent = tempfile::tempdir()?;
-    let dir = parent.path().join("demo");
-    let _demo = ChildGuard(demo(&dir, &[]).args(["--rest", "127.0.0.1:0"]).spawn()?);
-    wait_until("the demo is ready", || Ok(demo_output(&dir, &["ps"])?.status.success()))?;
-    let client = Client { dir };
+    let running = RunningDemo::start(&[])?;
+    let client = Client { dir: running.dir.clone() };
 
     // Register the remote endpoints first: they get the calls until the nearer ones are known.
     register(&client.dir, "east", vec![service(&EAST)])?;

@@ -13,9 +13,8 @@ use std::process::Command;
 use anyhow::{Context as _, ensure};
 use serde_json::{Value, json};
 
-use crate::federation::demo::{
-    ChildGuard, PROGRAM, demo, demo_output, lock_demo, need_namespaces, register, wait_until,
-};
+use crate::federation::demo::{ChildGuard, PROGRAM, demo, demo_output, register, wait_until};
+use crate::support::running_demo::RunningDemo;
 
 /// The unused workload of `vms`.
 const ENDPOINT: &str = "10.89.3.9";
@@ -38,14 +37,9 @@ fn throughput_of_udp_reaches_20_megabits() -> anyhow::Result<()> {
 }
 
 fn call_programs(iperf: &str) -> anyhow::Result<()> {
-    need_namespaces()?;
-    let _lock = lock_demo();
     need_programs()?;
-    let parent = tempfile::tempdir()?;
-    fs::set_permissions(parent.path(), fs::Permissions::from_mode(0o755))?;
-    let dir = parent.path().join("demo");
-    let _demo = ChildGuard(demo(&dir, &[]).args(["--rest", "127.0.0.1:0"]).spawn()?);
-    wait_until("the demo is ready", || Ok(demo_output(&dir, &["ps"])?.status.success()))?;
+    let running = RunningDemo::start(&[])?;
+    let (dir, parent) = (running.dir.clone(), &running.home);
     register(&dir, "vms", services())?;
 
     let pages = parent.path().join("pages");

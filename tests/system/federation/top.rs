@@ -5,22 +5,17 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, ensure};
 use serde_json::Value;
 
-use crate::federation::demo::{
-    ChildGuard, PROGRAM, demo, demo_output, lock_demo, need_namespaces, wait_until,
-};
+use crate::federation::demo::{PROGRAM, demo_output, wait_until};
+use crate::support::running_demo::RunningDemo;
 
 /// Runs in west only.
 const REVIEWS: &str = "http://reviews-v2.books.svc.clusterset.local:9080";
 
 #[test]
 fn requests_errors_and_missing_data_are_reported_accurately() -> anyhow::Result<()> {
-    need_namespaces()?;
-    let _lock = lock_demo();
-    let parent = tempfile::tempdir()?;
-    let probe = TrafficProbe { dir: parent.path().join("demo"), host: "127.88.0.11" };
-    let dir = &probe.dir;
-    let _demo = ChildGuard(demo(dir, &[]).args(["--rest", "127.0.0.1:0"]).spawn()?);
-    wait_until("the demo is ready", || Ok(demo_output(dir, &["ps"])?.status.success()))?;
+    let running = RunningDemo::start(&[])?;
+    let dir = &running.dir;
+    let probe = TrafficProbe { dir: dir.clone(), host: "127.88.0.11" };
 
     // Success: each request is counted once, with the latency of 10 ms in each direction.
     probe.curl(&format!("{REVIEWS}/about?[1-20]"))?;

@@ -13,10 +13,11 @@ use crate::federation::demo::{
     ChildGuard, PROGRAM, demo, demo_output, lock_demo, need_namespaces, wait_until,
 };
 
+/// The control plane node that commands use, inside the control plane's network.
+const SERVER: &str = "http://127.88.0.11:7601";
+
 pub(crate) struct RunningDemo {
     pub(crate) dir: PathBuf,
-    /// The control plane node that commands use, inside the control plane's network.
-    pub(crate) server: &'static str,
     _demo: ChildGuard,
     pub(crate) home: TempDir,
     _lock: MutexGuard<'static, ()>,
@@ -33,7 +34,7 @@ impl RunningDemo {
         let mut command = demo(&dir, &[]);
         command.args(["--rest", "127.0.0.1:0"]).args(options).stderr(File::create(printed)?);
         let _demo = ChildGuard(command.spawn()?);
-        let running = Self { dir, server: "http://127.88.0.11:7601", _demo, home, _lock };
+        let running = Self { dir, _demo, home, _lock };
         wait_until("the demo is ready", || Ok(running.run(&["ps"]).is_ok()))
             .with_context(|| running.stderr().unwrap_or_default())?;
         Ok(running)
@@ -54,7 +55,7 @@ impl RunningDemo {
     /// Runs a client command, and returns its stdout.
     pub(crate) fn rialto(&self, command: &[&str]) -> anyhow::Result<String> {
         let token = self.dir.join("admin.token").display().to_string();
-        let connection = ["--server", self.server, "--token-file", &token];
+        let connection = ["--server", SERVER, "--token-file", &token];
         self.run(&[&["exec", "control", "--", PROGRAM], command, &connection].concat())
     }
 

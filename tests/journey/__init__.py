@@ -1,0 +1,1 @@
+"""What a newcomer does with one demo, on the command line and in a browser."""
