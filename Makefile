@@ -17,9 +17,9 @@ BENCH_TOOLS := --manifest-path bench/tools/Cargo.toml
 
 # nextest runs the tests of all packages in parallel; without it, cargo runs one package at a time.
 TEST_RUNNER := $(if $(shell command -v cargo-nextest),nextest run,test)
-# A debug build of the demo fills two cores, so most tests on a whole demo run in `make test-demo`.
-DEMO_TESTS := $(addprefix federation::,demo::the_demo_scenario demo_tour:: edge:: \
-  load_balancing:: rate_limits:: rollout:: top:: traces:: traffic_policy::)
+# Each of these starts a demo of its own for the variants of one feature; see `make test-demo`.
+DEMO_TESTS := $(addprefix federation::,demo_tour:: edge:: load_balancing:: rate_limits:: top:: \
+  traces:: traffic_policy::)
 # Ignored tests are reported as skipped. The alerts' test runs if promtool is installed.
 TEST_OPTIONS := -- $(addprefix --skip ,$(DEMO_TESTS)) $(if $(shell command -v promtool),\
   --include-ignored --skip released:: --skip ::throughput_)
@@ -30,8 +30,11 @@ export KUBEBOX EAST WEST BRIDGE IMAGE KEEP METRICS_SERVER
 export FROM
 # For `make test-clients`, `make test-model` and `make test-soak`.
 export SEED RIALTO_RELEASED
-DURATION ?= 1h
+DURATION ?= 5m
+WITH_PYTHON := PATH="$(VENV)/bin:$$PATH" PYTHONPATH=$(CURDIR)/tests PYTHONDONTWRITEBYTECODE=1
 RUN_SUITE := PATH="$(VENV)/bin:$$PATH" tests/run.sh
+GATE_OPTIONS = $$($(has_node) || echo --without-node) $(ARGS)
+RUN_ALL = PYTHONPATH=tests python3 -B -m runner --binary $(RIALTO)
 # Skip the build if RIALTO is set on the command line.
 BUILD_UNLESS_GIVEN := $(if $(findstring command,$(origin RIALTO)),,build)
 # The Rust tests run a given binary, and otherwise the debug build.
@@ -51,16 +54,16 @@ UI_SOURCES := api/openapi.json ui/index.html ui/vite.config.ts \
   $(shell find ui/src ui/build ! -name api.gen.ts)
 
 .DEFAULT_GOAL := help
-.PHONY: help demo test test-all test-kubernetes test-gitops conformance conformance-mcs \
+.PHONY: help demo test test-all test-long test-kubernetes test-gitops conformance conformance-mcs \
   test-demo test-upgrade test-programs test-telemetry \
   test-clients test-clients-fast test-networks test-registries test-stateful \
   test-manual test-manual-demo test-manual-kubernetes setup-registries \
-  test-without-binary test-with-binary build-tests test-page-alone test-page-demo \
-  test-model test-soak simulate test-api test-sso test-sso-debug \
-  test-throughput test-overload test-rust test-page bench bench-page bench-access bench-budget bench-tap \
+  test-without-binary test-with-binary build-tests \
+  test-model test-soak simulate test-api \
+  test-throughput test-overload test-rust bench bench-page bench-access bench-budget bench-tap \
   bench-hosts bench-kubernetes bench-routes bench-scale screenshots check build ui \
   check-format check-dependencies check-rust check-page check-scripts page dist test-release test-deb \
-  setup-demo setup-test setup-python setup-dist setup-gate
+  setup-demo setup-test setup-suites setup-release setup-python setup-dist setup-gate
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -71,36 +74,37 @@ demo: setup-demo page ## install prerequisites, then run a federation on this ma
 	$(CARGO) build $(WORKSPACE) --bins --examples
 	$(or $(CARGO_TARGET_DIR),target)/debug/rialto demo $(ARGS)
 
-test: ## install prerequisites, then run the gate's tests; the web UI's need npm
-	@$(MAKE) --no-print-directory --keep-going test-without-binary test-with-binary
+test: setup-suites build-tests ## install prerequisites, then run the gate's suites side by side, or those in ARGS
+	@RIALTO=$(DEBUG_RIALTO) $(RUN_SUITE) gate $(GATE_OPTIONS)
 
 # The gate runs these while it compiles.
-test-without-binary: setup-test setup-python page
-	@if $(has_node); then $(MAKE) --no-print-directory test-page-alone; fi
+test-without-binary: setup-suites
+	@$(WITH_PYTHON) python -m gate --logs $(TARGET)/tests/gate --no-binary $(GATE_OPTIONS)
 
-test-with-binary: setup-test setup-python page
-	@page=; if $(has_node); then page=test-sso-debug; \
-	else echo "skipped: the tests of the web UI and single sign-on: $(node_missing)" >&2; fi; \
-	$(MAKE) --no-print-directory --keep-going test-rust test-clients-fast test-release $$page
+test-with-binary: setup-suites build-tests
+	@RIALTO=$(DEBUG_RIALTO) $(RUN_SUITE) gate --binary $(GATE_OPTIONS)
 
-build-tests:
+build-tests: page
 	$(CARGO) $(TEST_RUNNER) $(WORKSPACE) --no-run
 
 test-rust:
-	$(CARGO) $(TEST_RUNNER) $(WORKSPACE) --no-fail-fast $(TEST_OPTIONS)
+	@$(CARGO) $(TEST_RUNNER) $(WORKSPACE) --no-fail-fast $(TEST_OPTIONS) $(FILTER)
 
-# Uses the binary that `test-rust` has built.
+# Uses the binary that `build-tests` has built.
 test-clients-fast: setup-python
 	RIALTO=$(DEBUG_RIALTO) $(RUN_SUITE) fast $(ARGS)
 
-# Every `test-*` target with a help text is one of its suites.
+# Every other `test-*` target with a help text is one of its suites.
 test-all: $(BUILD_UNLESS_GIVEN) ## run every suite outside the gate, or resume; print a table of results
-	@PYTHONPATH=tests python3 -B -m runner --binary $(RIALTO) --results $(TARGET)/tests/results $(ARGS)
+	@$(RUN_ALL) --results $(TARGET)/tests/results $(ARGS)
 
-test-demo: setup-test ui $(BUILD_UNLESS_GIVEN) ## test the scenario, edges, traffic policies, rollouts and the web UI on a running demo
+test-long: $(BUILD_UNLESS_GIVEN) ## run the soak and model tests, the simulation and the fuzzers for hours
+	@$(RUN_ALL) --results $(TARGET)/tests/results-long --long $(ARGS)
+
+test-demo: setup-test setup-python ui $(BUILD_UNLESS_GIVEN) ## test the printed commands, edges, traffic policies and every page of the web UI on a demo
 	RIALTO_UNDER_TEST=$(abspath $(RIALTO)) $(CARGO) test $(WORKSPACE) --test it -- \
 	  --test-threads 1 $(DEMO_TESTS)
-	$(MAKE) --no-print-directory test-page-demo DEMO_RIALTO=$(abspath $(RIALTO))
+	RIALTO=$(RIALTO) OUTSIDE_GATE=1 $(RUN_SUITE) journey
 
 test-throughput: setup-test ## test large downloads, a lossy link and UDP at 20 Mbit/s; needs idle cores
 	$(UNDER_TEST) $(CARGO) test $(WORKSPACE) --test it -- --ignored ::throughput_
@@ -131,7 +135,7 @@ test-networks: setup-test setup-python $(BUILD_UNLESS_GIVEN) ## test sites behin
 	RIALTO=$(RIALTO) $(RUN_SUITE) networks $(ARGS)
 
 test-registries: setup-test setup-python setup-registries $(BUILD_UNLESS_GIVEN) ## test fleets with Consul, Eureka and ZooKeeper; needs micromamba
-	RIALTO=$(RIALTO) $(RUN_SUITE) networks -k 'test_consul or test_java_registries or test_dubbo_calls' $(ARGS)
+	RIALTO=$(RIALTO) $(RUN_SUITE) registries $(ARGS)
 
 test-stateful: setup-test setup-python $(BUILD_UNLESS_GIVEN) ## test Kafka and Redis Cluster from a cluster that has no route to them; needs a JDK and Maven
 	@$(call install,redis-server)
@@ -148,54 +152,35 @@ test-manual-kubernetes: setup-dist setup-python $(BUILD_UNLESS_GIVEN) ## follow 
 	[ -x $(TRAEFIK_PREFIX)/bin/traefik ] || micromamba create -y -q -p $(TRAEFIK_PREFIX) -c conda-forge traefik=3.7.1
 	RIALTO=$(RIALTO) PATH="$(VENV)/bin:$$PATH:$(TRAEFIK_PREFIX)/bin" tests/manual/kubernetes.sh $(ARGS)
 
-test-model: setup-test setup-python $(BUILD_UNLESS_GIVEN) ## compare generated changes and calls with a model of the manual: SEED=1 DURATION=1h
+test-model: setup-test setup-python $(BUILD_UNLESS_GIVEN) ## compare generated changes and calls with a model of the manual: SEED=1 DURATION=5m
 	RIALTO=$(RIALTO) $(RUN_SUITE) model --duration $(DURATION) $(ARGS)
 
-test-soak: setup-demo setup-python $(BUILD_UNLESS_GIVEN) ## run mixed load on the demo, with changes and restarts: DURATION=1h; needs Go
+test-soak: setup-demo setup-python $(BUILD_UNLESS_GIVEN) ## run mixed load on the demo, with changes and restarts: DURATION=5m; needs Go
 	RIALTO=$(RIALTO) $(RUN_SUITE) soak $(DURATION)
 
-simulate: ## simulate the system under seeded faults, for longer than the gate: SEEDS=5000, or SEED=N
-	SEEDS=$(or $(SEEDS),5000) $(CARGO) test $(WORKSPACE) --test it -- --nocapture simulation::no_fault
+simulate: ## simulate the system under seeded faults, for longer than the gate: SEEDS=500, or SEED=N
+	SEEDS=$(or $(SEEDS),500) $(CARGO) test $(WORKSPACE) --test it -- --nocapture simulation::no_fault
 
 test-api: setup-python $(BUILD_UNLESS_GIVEN) ## run schemathesis against api/openapi.json
 	RIALTO=$(RIALTO) tests/api.sh $(ARGS)
 
-test-sso: setup-test ui $(SSO_MODULES) $(BUILD_UNLESS_GIVEN) ## test single sign-on with a real OpenID provider, in a browser and on the command line
-	RIALTO=$(abspath $(RIALTO)) npm --prefix tests/sso test
-
-# Uses the binary that `test-rust` has built.
-test-sso-debug: $(SSO_MODULES)
-	RIALTO=$(DEBUG_RIALTO) npm --prefix tests/sso test
-
 $(SSO_MODULES): tests/sso/package.json tests/sso/package-lock.json
 	npm --prefix tests/sso ci
 
-test-upgrade: setup-test ## test upgrade and downgrade under load, from each release, or FROM=COMMIT
-	$(UNDER_TEST) tests/upgrade.sh
+test-upgrade: setup-test setup-python ## test upgrade and downgrade under load, from the last release, or FROM=COMMIT
+	$(UNDER_TEST) PATH="$(VENV)/bin:$$PATH" tests/upgrade.sh
 
-test-programs: setup-test $(BUILD_UNLESS_GIVEN) ## run grpc-go, WebSockets and h2load across clusters; needs Go
+test-programs: setup-test setup-python $(BUILD_UNLESS_GIVEN) ## run grpc-go, WebSockets and h2load across clusters; needs Go
 	@$(call install,nghttp2-client python3-venv)
-	RIALTO=$(RIALTO) tests/interop/run.sh
+	RIALTO=$(RIALTO) $(WITH_PYTHON) python -m harness.demo -- tests/interop/run.sh
 
-test-telemetry: setup-test $(BUILD_UNLESS_GIVEN) ## test export to Jaeger, an OpenTelemetry collector, rsyslog and Prometheus; needs Go
+test-telemetry: setup-test setup-python $(BUILD_UNLESS_GIVEN) ## test export to Jaeger, an OpenTelemetry collector, rsyslog and Prometheus; needs Go
 	@$(call install,rsyslog prometheus)
-	RIALTO=$(RIALTO) tests/telemetry/metrics.sh
+	RIALTO=$(RIALTO) $(WITH_PYTHON) python -m harness.demo --prometheus -- tests/telemetry/metrics.sh
 	RIALTO=$(RIALTO) tests/telemetry/run.sh
 
-test-overload: setup-test $(BUILD_UNLESS_GIVEN) ## measure load shedding, rate limits and cluster capacity under overload
-	@$(call install,python3-yaml)
-	RIALTO=$(RIALTO) tests/overload.py
-
-test-page: test-page-alone test-page-demo
-
-test-page-alone:
-	$(NPM) test
-	$(NPM) run e2e:alone
-
-test-page-demo: DEMO_RIALTO := $(DEBUG_RIALTO)
-test-page-demo:
-	RIALTO_BIN=$(DEMO_RIALTO) $(NPM) run e2e:federation
-	RIALTO_BIN=$(DEMO_RIALTO) $(NPM) run e2e:service-owner
+test-overload: setup-test setup-python $(BUILD_UNLESS_GIVEN) ## measure load shedding, rate limits and cluster capacity under overload
+	RIALTO=$(RIALTO) $(WITH_PYTHON) python tests/overload.py
 
 bench-page: ui ## benchmark the web UI with 50 simulated clusters and 2,000 services
 	$(CARGO) bench $(WORKSPACE) --bench page -- --measure 20
@@ -225,8 +210,8 @@ bench-scale: ## run three control plane nodes with 200 clusters, 1,000 gateways 
 	unshare --net --map-root-user sh -c 'ip link set lo up && ulimit -n "$$(ulimit -Hn)" && \
 	  $(CARGO) bench $(WORKSPACE) --offline --bench scale -- $(ARGS)'
 
-screenshots: build ## take the screenshots in docs/ from a demo
-	RIALTO_BIN=$(CURDIR)/$(RIALTO) $(NPM) run screenshots
+screenshots: setup-python build ## take the screenshots in docs/ from a demo
+	RIALTO=$(RIALTO) $(WITH_PYTHON) python -m harness.demo -- $(NPM) run screenshots
 
 check: check-format check-dependencies check-scripts check-page check-rust ## formatting and lints
 
@@ -273,8 +258,7 @@ else
 endif
 
 # The packaging with a stand-in program, and the copies of the version.
-test-release: setup-dist setup-python
-	@$(call install,skopeo)
+test-release: setup-release
 	cd tests && $(VENV)/bin/python -B -m pytest release $(ARGS)
 
 test-deb: setup-dist page $(BUILD_UNLESS_GIVEN) ## test the Debian package in a minimal container; needs root
@@ -299,6 +283,12 @@ setup-demo:
 
 setup-test:
 	@$(call install,$(TEST_PACKAGES))
+
+setup-suites: setup-test setup-release page
+	@if $(has_node); then $(MAKE) --no-print-directory --silent $(SSO_MODULES); fi
+
+setup-release: setup-dist setup-python
+	@$(call install,skopeo)
 
 setup-gate:
 	@$(call install,rsync)

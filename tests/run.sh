@@ -2,14 +2,20 @@
 # Builds the programs of tests/programs/ whose compilers are installed, then runs a suite.
 # The Makefile calls it with RIALTO set and with the packages of requirements.txt on PATH.
 #
-#   run.sh clients [PYTEST ARGUMENT...]   the differential suite
-#   run.sh networks [PYTEST ARGUMENT...]  sites behind NAT and a proxy
-#   run.sh stateful [PYTEST ARGUMENT...]  Kafka and Redis Cluster in such a site
-#   run.sh fast [PYTEST ARGUMENT...]      the gate's part of these, and manual/, model/ and runner/
-#   run.sh manual [PYTEST ARGUMENT...]    the manual's pages for Linux machines
-#   run.sh examples [PYTEST ARGUMENT...]  the manual's examples on a demo
-#   run.sh model [ARGUMENT...]            see model/__main__.py
-#   run.sh soak [ARGUMENT...]             see soak.py
+#   run.sh gate [ARGUMENT...]              see gate/__main__.py
+#   run.sh fast [PYTEST ARGUMENT...]       the gate's Python tests, in one process
+#   run.sh clients [PYTEST ARGUMENT...]    the differential suite
+#   run.sh released [PYTEST ARGUMENT...]   gateways of RIALTO_RELEASED with the current ones
+#   run.sh journey [PYTEST ARGUMENT...]    the command line and a browser on one demo
+#   run.sh networks [PYTEST ARGUMENT...]   sites behind NAT and a proxy
+#   run.sh registries [PYTEST ARGUMENT...] Consul, Eureka and ZooKeeper in such sites
+#   run.sh stateful [PYTEST ARGUMENT...]   Kafka and Redis Cluster in such a site
+#   run.sh manual [PYTEST ARGUMENT...]     the manual's pages for Linux machines
+#   run.sh examples [PYTEST ARGUMENT...]   the manual's examples on a demo
+#   run.sh model [ARGUMENT...]             see model/__main__.py
+#   run.sh soak [ARGUMENT...]              see soak.py
+#
+# With OUTSIDE_GATE=1, pytest leaves out the tests that the gate runs.
 set -euo pipefail
 suite=$1
 shift
@@ -33,41 +39,38 @@ download_libraries() {
   fi
 }
 
-if [[ ! "$suite" =~ ^(model|manual|examples)$ ]] && command -v go >/dev/null; then
+if [[ ! "$suite" =~ ^(model|manual|examples|journey)$ ]] && command -v go >/dev/null; then
   go build -C programs/go -buildvcs=false -o "$PROGRAMS/go" .
 fi
-if [ "$suite" = soak ]; then
-  python soak.py "$@"
-  exit
-fi
 
-module=pytest
-if [ "$suite" = model ]; then
-  module=model
-  set -- --results "$cache/model" "$@"
-elif [ "$suite" = fast ]; then
-  set -- -m 'not slow' -o 'testpaths=clients manual model networks runner' "$@"
-elif [ "$suite" = networks ]; then
-  set -- -o testpaths=networks -rP "$@"
-elif [ "$suite" = manual ]; then
-  set -- manual/test_machines.py "$@"
-elif [ "$suite" = examples ]; then
-  set -- manual/test_examples.py "$@"
-elif [ "$suite" = stateful ]; then
-  download_libraries kafka
-  export KAFKA_LIBRARIES="$libraries"
-  set -- networks/test_stateful.py -rP "$@"
-elif command -v mvn >/dev/null && command -v javac >/dev/null; then
-  download_libraries java
-  cp -r "$libraries" "$PROGRAMS/java"
-  javac -cp "$PROGRAMS/java/*" -d "$PROGRAMS/java" programs/java/*.java
-fi
+pytest() { ./isolated.sh python -u -m pytest ${OUTSIDE_GATE:+-m slow} "$@"; }
+registries=(networks/test_{consul*,java_registries,dubbo_calls}.py)
 
-# In a network namespace of its own every port is free and nothing outside can be reached.
-# The first process of a PID namespace takes all others with it when it ends.
-isolated=(unshare --net --pid --fork --kill-child --mount-proc)
-[ "$(id -u)" = 0 ] || isolated+=(--map-root-user)
-ulimit -n "$(ulimit -Hn)"
-# One server gets 2,000 connections at once on each of five paths.
-"${isolated[@]}" bash -c 'sysctl --quiet net.core.somaxconn=16384
-  ip link set lo up && python -u -m "$0" "$@"; exit' "$module" "$@"
+case $suite in
+  gate) python -m gate --logs "$cache/gate" "$@" ;;
+  fast) pytest -m 'not slow' -o 'testpaths=clients gate journey manual model networks runner' "$@" ;;
+  clients)
+    if command -v mvn >/dev/null && command -v javac >/dev/null; then
+      download_libraries java
+      cp -r "$libraries" "$PROGRAMS/java"
+      javac -cp "$PROGRAMS/java/*" -d "$PROGRAMS/java" programs/java/*.java
+    fi
+    pytest --ignore=clients/test_releases.py "$@"
+    ;;
+  released) pytest clients/test_releases.py "$@" ;;
+  journey) pytest --capture=no journey "$@" ;;
+  networks)
+    pytest -o testpaths=networks -rP "${registries[@]/#/--ignore=}" \
+      --ignore=networks/test_stateful.py "$@"
+    ;;
+  registries) pytest -o "testpaths=${registries[*]}" -rP "$@" ;;
+  stateful)
+    download_libraries kafka
+    KAFKA_LIBRARIES="$libraries" pytest networks/test_stateful.py -rP "$@"
+    ;;
+  manual) pytest manual/test_machines.py "$@" ;;
+  examples) pytest manual/test_examples.py "$@" ;;
+  model) ./isolated.sh python -u -m model --results "$cache/model" "$@" ;;
+  soak) python soak.py "$@" ;;
+  *) echo "unknown suite $suite; the first lines of $0 list them" >&2; exit 2 ;;
+esac

@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Tests an upgrade from each release, or from the commit FROM, and the downgrade, also under load.
-# The earlier binaries are kept in Cargo's target directory.
+# Tests an upgrade from the last release, or from the commit FROM, and the downgrade, also under load.
+# The earlier binary is RIALTO_RELEASED, or is built once and kept in Cargo's target directory.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-RELEASES="63a8161 508d764 9918583"
+RELEASE=ad9648c5
 target="$(realpath -m "${CARGO_TARGET_DIR:-target}")"
 released="$target/released"
 
@@ -19,15 +19,16 @@ build() {
   mv "$2.new" "$2"
 }
 
-for name in ${FROM:-$RELEASES}; do
+if [ -z "${RIALTO_RELEASED:-}" ]; then
+  name=${FROM:-$RELEASE}
   from="$(git rev-parse --verify --quiet "$name^{commit}")" || {
     echo "the commit $name is missing; in a shallow clone, run \`git fetch --unshallow\`" >&2
     exit 1
   }
-  echo "== from $name"
-  export RIALTO_RELEASED="$released/$from/rialto"
+  RIALTO_RELEASED="$released/$from/rialto"
   [ -x "$RIALTO_RELEASED" ] || build "$from" "$RIALTO_RELEASED"
-  cargo test --workspace --locked --test it -- released:: --ignored --nocapture "$@"
-  make --no-print-directory test-clients ARGS="-k earlier_release" \
-    RIALTO="${RIALTO_UNDER_TEST:-$target/debug/rialto}" RIALTO_RELEASED="$RIALTO_RELEASED"
-done
+fi
+RIALTO_RELEASED="$(realpath "$RIALTO_RELEASED")"
+export RIALTO_RELEASED
+cargo test --workspace --locked --test it -- released:: --ignored --nocapture "$@"
+RIALTO="${RIALTO_UNDER_TEST:-$target/debug/rialto}" tests/run.sh released

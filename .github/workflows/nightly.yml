@@ -13,7 +13,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 360
     steps:
-    # The upgrade suites build earlier releases from the history.
+    # The upgrade suite builds the last release from the history.
     - uses: actions/checkout@v6
       with: {fetch-depth: 0, persist-credentials: false}
     - uses: ./.github/actions/prerequisites

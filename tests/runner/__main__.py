@@ -9,7 +9,7 @@ from pathlib import Path
 
 from runner.results import Results
 from runner.run import has_passed, run_remaining, table
-from runner.suites import discover
+from runner.suites import discover, discover_long
 
 
 def main() -> int:
@@ -17,13 +17,14 @@ def main() -> int:
     parser.add_argument("--binary", type=Path, required=True, help="the binary that suites test")
     parser.add_argument("--results", type=Path, required=True, help="where results are kept")
     parser.add_argument("--table", action="store_true", help="run nothing")
+    parser.add_argument("--long", action="store_true", help="the suites that can run for hours")
     parser.add_argument("--again", action="store_true", help="also run suites that have passed")
     parser.add_argument("suites", nargs="*", metavar="SUITE", help="by default, all")
     options = parser.parse_args()
     root, binary = Path.cwd(), options.binary.resolve()
     if not binary.is_file():
         parser.error(f"there is no binary at {binary}: run `make build`, or set RIALTO")
-    suites = discover(root, binary, os.environ)
+    suites = (discover_long if options.long else discover)(root, binary, os.environ)
     names = [suite.name for suite in suites]
     if unknown := [name for name in options.suites if name not in names]:
         parser.error(f"unknown suite {', '.join(unknown)}: choose among {', '.join(names)}")

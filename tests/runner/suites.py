@@ -8,9 +8,11 @@ from pathlib import Path
 # The gate's parts have no help text.
 TARGET = re.compile(r"^(test-[a-z0-9-]+|simulate|conformance[a-z-]*):.*## ", re.MULTILINE)
 FUZZ_TARGET = re.compile(r'\(\s*"([\w-]+)",')
-FUZZ_SECONDS = "60"
+FUZZ_SECONDS = "15"
 # The variable that sets a suite's length. It is part of the command, and so of the result.
 LENGTHS = {"test-model": "DURATION", "test-soak": "DURATION", "simulate": "SEEDS"}
+# For `make test-long`; the Makefile has the short lengths.
+LONG = {"DURATION": "1h", "SEEDS": "5000", "FUZZ_SECONDS": "600"}
 
 
 @dataclass(frozen=True)
@@ -25,7 +27,7 @@ def discover(root: Path, binary: Path, environment: Mapping[str, str]) -> list[S
         command = ["make", "--no-print-directory", target, f"RIALTO={binary}"]
         if (length := LENGTHS.get(target)) and environment.get(length):
             command.append(f"{length}={environment[length]}")
-        if target != "test-all":
+        if target not in ("test-all", "test-long"):
             suites.append(Suite(target, tuple(command)))
     seconds = environment.get("FUZZ_SECONDS") or FUZZ_SECONDS
     for target in fuzz_targets(root / "tests/fuzz/targets.rs"):
@@ -33,6 +35,13 @@ def discover(root: Path, binary: Path, environment: Mapping[str, str]) -> list[S
         fuzz = ("env", "KEEP_CORPUS=1", "tests/fuzz/run.sh", target, seconds)
         suites.append(Suite(f"fuzz-{target}", fuzz))
     return suites
+
+
+def discover_long(root: Path, binary: Path, environment: Mapping[str, str]) -> list[Suite]:
+    """The suites whose length can be set."""
+    lengths = {name: environment.get(name) or length for name, length in LONG.items()}
+    suites = discover(root, binary, lengths)
+    return [it for it in suites if it.name in LENGTHS or it.name.startswith("fuzz-")]
 
 
 def fuzz_targets(source: Path) -> list[str]:

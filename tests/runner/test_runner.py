@@ -12,7 +12,7 @@ import pytest
 from runner.outcome import TIMED_OUT, judge
 from runner.results import Results
 from runner.run import run_remaining
-from runner.suites import Suite, discover
+from runner.suites import Suite, discover, discover_long
 
 TESTS = Path(__file__).parent.parent
 # Each suite records that it ran, then does what the ignored file `target/SUITE` says.
@@ -173,4 +173,12 @@ def test_the_real_suites_are_found() -> None:
     fuzzed = {f"fuzz-{corpus.stem}" for corpus in (TESTS / "fuzz/corpora").iterdir()}
     assert {"test-kubernetes", "test-soak", "simulate", "conformance", "conformance-mcs"} <= names
     assert fuzzed and fuzzed <= names
-    assert not {"test-all", "test-rust"} & names
+    assert not {"test-all", "test-long", "test-rust"} & names
+
+
+def test_the_long_run_has_only_suites_with_a_length() -> None:
+    suites = discover_long(TESTS.parent, Path("rialto"), {"SEEDS": "9"})
+    lengths = {suite.name: suite.command[-1] for suite in suites}
+    assert lengths.pop("test-soak") == lengths.pop("test-model") == "DURATION=1h"
+    assert lengths.pop("simulate") == "SEEDS=9"
+    assert lengths and set(lengths.values()) == {"600"}
