@@ -14,7 +14,7 @@ use rialto_wire::identity::foreign;
 use rialto_wire::reload::{self, Phase};
 use rustls::pki_types::UnixTime;
 use tokio::sync::watch;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use crate::ingress::Downstream;
 use crate::metrics::Side;
@@ -49,7 +49,7 @@ impl CallerTls {
 
     pub(crate) async fn follow_files(self: Arc<Self>) {
         loop {
-            sleep(limits::EDGE_CERTIFICATE_RELOAD_INTERVAL).await;
+            rialto_wire::ticks::tick(limits::EDGE_CERTIFICATE_RELOAD_INTERVAL).await;
             let (own, before) = (Arc::clone(&self), self.credentials.borrow().clone());
             let loading = tokio::task::spawn_blocking(move || own.config.load(before));
             let Ok((new, problem)) = loading.await else { return };

@@ -40,10 +40,11 @@ use rialto_wire::grpc::Routing;
 use rialto_wire::identity::{Identity, TrustBundle};
 use rialto_wire::reload;
 use rialto_wire::subscribe::{self, ConfigHandler, HandlerError, UsedImports};
+use rialto_wire::ticks::tick;
 use tokio::net::TcpListener;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::task::{JoinError, JoinSet};
-use tokio::time::{Instant, MissedTickBehavior, interval_at};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::caller_tls::CallerTls;
@@ -260,6 +261,8 @@ struct GatewayControl {
     traffic: Outbox<TrafficReport>,
     quotas: LocalQuotas,
     safeguards: Safeguards,
+    /// Notified when the workers have a new snapshot or local table.
+    tables_changed: Notify,
     /// Runtime counters for the current snapshot. The next snapshot's are derived from them.
     runtime: watch::Sender<Runtime>,
     /// The idle timeout of imports, if the cluster imports on request.
@@ -298,6 +301,7 @@ impl ConfigHandler for GatewayControl {
             self.metrics.filters.retain(&snapshot);
         }
         self.metrics.snapshot_index.set(index);
+        self.tables_changed.notify_one();
         Ok(())
     }
 
@@ -312,6 +316,7 @@ impl ConfigHandler for GatewayControl {
         };
         if applied.is_ok() {
             self.has_table.send_replace(true);
+            self.tables_changed.notify_one();
         }
     }
 
@@ -422,6 +427,7 @@ impl GatewayControl {
             traffic: Outbox::new(limits::TRAFFIC_REPORTS_WAITING_MAX),
             quotas: LocalQuotas::new(cluster.clone()),
             safeguards: Safeguards::new(config.caller_grace()),
+            tables_changed: Notify::new(),
             runtime: watch::Sender::default(),
             import_timeout: watch::Sender::default(),
             subsets: Default::default(),
@@ -504,13 +510,14 @@ impl GatewayControl {
 
     /// Collects the workers' traffic statistics every two seconds.
     async fn report_traffic(self: Arc<Self>) {
-        let mut ticks =
-            interval_at(Instant::now() + limits::TRAFFIC_INTERVAL, limits::TRAFFIC_INTERVAL);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
-            ticks.tick().await;
-            match self.workers.request_all(Worker::report_traffic).await.map(traffic::merge) {
-                Ok(report) => self.traffic.put(report),
+            tick(limits::TRAFFIC_INTERVAL).await;
+            let idle = self.metrics.workers.idle_links();
+            let is_busy = |index| !idle.contains_key(&index);
+            match self.workers.request_selected(is_busy, Worker::report_traffic).await {
+                Ok(reports) => {
+                    self.traffic.put(traffic::merge(reports, idle.into_values().flatten()))
+                }
                 // The gateway is stopping.
                 Err(_) => std::future::pending().await,
             }

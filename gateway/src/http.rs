@@ -110,22 +110,19 @@ impl HttpContext {
         }
     }
 
-    /// Closes expired idle connections and streams periodically, until the gateway drains.
-    pub(crate) async fn reap_idle(&self) {
-        tokio::select! {
-            () = self.sweep() => {}
-            () = self.shared.flows.reached(DrainPhase::Closing) => {}
-        }
-        // Connections to peers only close when they have no streams left.
+    /// Connections to peers only close when they have no streams left.
+    pub(crate) async fn close_idle_at_drain(&self) {
+        self.shared.flows.reached(DrainPhase::Closing).await;
         self.streams.close_all();
     }
 
-    async fn sweep(&self) {
-        loop {
-            tokio::time::sleep(limits::HTTP_UPSTREAM_IDLE / 4).await;
-            self.upstreams.close_expired();
-            self.streams.close_expired();
-        }
+    pub(crate) fn has_idle_connections(&self) -> bool {
+        !self.upstreams.is_empty() || self.streams.count.get() > 0
+    }
+
+    pub(crate) fn close_expired(&self) {
+        self.upstreams.close_expired();
+        self.streams.close_expired();
     }
 }
 

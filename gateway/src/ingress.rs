@@ -299,6 +299,11 @@ impl IngressListeners {
         }
     }
 
+    /// Whether a listener is missing, or shares its port.
+    pub(crate) fn has_problems(&self) -> bool {
+        !self.failed.is_empty() || self.open.values().any(IngressListener::is_contested)
+    }
+
     /// Closes the TCP listeners, after accepting the connections in their backlog. UDP sockets stay
     /// open, because their datagrams cannot go to another gateway while this process runs.
     pub(crate) fn close_tcp(&mut self) {

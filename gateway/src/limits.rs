@@ -3,23 +3,19 @@
 use std::num::{NonZeroU32, NonZeroUsize};
 use std::time::Duration;
 
-#[cfg(test)]
-pub(crate) use rialto_gateway_http::limits::HTTP_INTERIM_RESPONSES_MAX;
 pub(crate) use rialto_gateway_http::limits::{
-    ENDPOINT_CONNECT_TIME_MAX, HTTP_CLIENT_IDLE, HTTP_UPSTREAM_IDLE, HTTP1_LINGER_PAUSE_MAX,
+    ENDPOINT_CONNECT_TIME_MAX, HTTP_CLIENT_IDLE, HTTP1_LINGER_PAUSE_MAX,
 };
 #[cfg(test)]
+pub(crate) use rialto_gateway_http::limits::{HTTP_INTERIM_RESPONSES_MAX, HTTP_UPSTREAM_IDLE};
+#[cfg(test)]
 pub(crate) use rialto_gateway_io::limits::{EDGE_TLS_UNSENT_BYTES_MAX, TCP_KEEPALIVE};
+pub(crate) use rialto_gateway_telemetry::limits::ACCESS_LOG_DELAY_MAX;
 pub(crate) use rialto_gateway_tunnel::limits::{
     OUTAGE_MAX_DEFAULT, SLOW_RESPONSE_TIME_MAX, TUNNEL_MTU_MAX, TUNNEL_SEND_WINDOW_BYTES,
     TUNNEL_SHORT_PATH, UDP_QUEUE_MAX,
 };
 pub(crate) use rialto_types::limits::*;
-
-// health and load balancing
-
-/// Interval between health summaries to peer gateways. A change is also sent immediately.
-pub(crate) const SUMMARY_INTERVAL: Duration = Duration::from_secs(1);
 
 // HTTP through the gateway
 
@@ -158,9 +154,12 @@ pub(crate) const TASKS_IDLE_MAX: usize = 128;
 pub(crate) const CLIENT_TASKS_IDLE_MAX: usize = 16;
 /// Timeout for the header of a stream that a peer opened.
 pub(crate) const STREAM_HEADER_TIME_MAX: Duration = Duration::from_secs(5);
-/// Interval at which a worker checks its peers and runs health timers. A tenth of the idle time
-/// after which a peer is dead.
+/// Interval at which a busy worker publishes its counters and spans.
 pub(crate) const WORKER_TICK: Duration = Duration::from_millis(100);
+/// How often a worker expires idle connections and adjusts spillover, while it has any.
+pub(crate) const UPKEEP_INTERVAL: Duration = Duration::from_secs(1);
+/// A worker with nothing to do only checks its peers' certificates.
+pub(crate) const IDLE_WORKER_TICK: Duration = CERTIFICATE_CHECK_INTERVAL;
 /// How long a new flow in Kubernetes waits for its source address to appear in the local table. The
 /// address usually follows that soon; waiting longer would only delay a `postStart` hook.
 pub(crate) const CALLER_WAIT_MAX: Duration = Duration::from_secs(1);

@@ -425,6 +425,7 @@ impl FlowInfo {
         }
         let side = self.side;
         let telemetry = &shared.telemetry;
+        shared.flows.activity.mark();
         let has_service = self.edge.as_ref().is_none_or(|edge| edge.is_forwarded);
         let counted = (side == Side::Near && has_service)
             .then(|| self.count_traffic(outcome, http.as_ref(), &telemetry.traffic));

@@ -14,6 +14,7 @@ use rialto_gateway_telemetry::tap::Taps;
 use rialto_gateway_telemetry::trace::Tracer;
 use rialto_gateway_tunnel::pool::{PeerId, TunnelPool};
 use rialto_routing::choose::boundary;
+use rialto_routing::health::PeerRef;
 use rialto_types::api::tap::{TapBatch, TapPoll};
 use rialto_types::error::Problem;
 use rialto_types::id::{ClusterName, InstanceId, ServiceName};
@@ -24,6 +25,7 @@ use crate::metrics::{Metrics, SideCounters};
 use crate::traffic::TrafficCounters;
 use crate::udp_flows::UdpFlows;
 
+mod activity;
 mod demand;
 mod flows;
 mod health;
@@ -125,6 +127,7 @@ impl WorkerState {
     }
 
     pub(crate) fn poll_tap(&self, poll: &TapPoll, now: Instant) -> Result<TapBatch, Problem> {
+        self.flows.activity.mark();
         self.tables.with(|it| self.telemetry.taps.handle_poll(poll, &it.snapshot, now))
     }
 
@@ -140,9 +143,10 @@ impl WorkerState {
     /// A peer that is not dialled must not count as unreachable.
     pub(crate) fn forget_idle_peers(&self) {
         if self.demand.is_on_demand() {
-            self.health.state.borrow_mut().retain_gateways(|peer| {
+            let has_tunnel = |peer: PeerRef<'_>| {
                 self.pool.has_peer(&PeerId::new(peer.cluster.clone(), peer.gateway.clone()))
-            });
+            };
+            self.health.state.borrow_mut().retain_gateways(has_tunnel, Instant::now());
         }
     }
 }

@@ -19,10 +19,8 @@ use rialto_gateway_io::scratch::ScratchBuffer;
 use rialto_gateway_io::task_pool::TaskPool;
 use rialto_gateway_tunnel::pool::{Authenticate, IdentityError, PeerId, PoolEvent, TunnelPool};
 use rialto_gateway_tunnel::quic::{BindError, TunnelTls};
-use rialto_gateway_tunnel::{ConnectionId, ConnectionLost, ConnectionStats, TunnelEndpoint};
-use rialto_routing::health::{
-    EndpointRef, GatewayZones, HealthEvent, HealthNotice, PathStats, PeerRef,
-};
+use rialto_gateway_tunnel::{ConnectionId, ConnectionLost, TunnelEndpoint};
+use rialto_routing::health::{EndpointRef, GatewayZones, HealthEvent, HealthNotice};
 use rialto_types::error::Chain;
 use rialto_types::id::{InstanceId, Role, SpiffeId};
 use rialto_wire::identity::{self, ExpectedPeer, Identity};
@@ -38,8 +36,8 @@ use crate::jwt::TokenVerifier;
 use crate::limits;
 use crate::metrics::{PeerEvent, Side, SideCounters};
 use crate::shared::{
-    DemandTracker, DrainPhase, FlowGuard, FlowTelemetry, FlowTracker, HealthTracker, MachineLinks,
-    TableStore, Tables, WorkerState,
+    DemandTracker, FlowGuard, FlowTelemetry, FlowTracker, HealthTracker, MachineLinks, TableStore,
+    Tables, WorkerState,
 };
 use crate::traffic::TrafficCounters;
 use crate::udp_flows::UdpFlows;
@@ -51,11 +49,14 @@ mod explain;
 mod flows;
 mod inspect;
 mod machines;
+mod peers;
 mod run;
 mod shortages;
+mod upkeep;
 
 pub(crate) use flows::Frontend;
 use flows::InboundStream;
+use peers::peer_ref;
 
 pub(crate) use command::{WorkerCommand, WorkerGroup, WorkerOptions, WorkerStartError, start};
 pub(crate) use inspect::{WorkerDump, to_json};
@@ -75,8 +76,8 @@ pub(crate) struct Worker {
     streams: TaskPool<InboundStream>,
     clients: TaskPool<(Box<Downstream>, FlowGuard)>,
     detector: detect::ProtocolDetector,
-    /// Makes `run` send a health summary to the peers immediately.
-    summary_due: Notify,
+    /// Makes `run` send a health report to the peers immediately.
+    report_due: Notify,
     /// When the current interval began, and the refused connections in it.
     refusal_warnings: Cell<(Instant, u32)>,
     /// A frontend's findings cost a pass over its table, so they follow a change within a second.
@@ -144,7 +145,7 @@ impl Worker {
                 streams: TaskPool::new(limits::TASKS_IDLE_MAX),
                 clients: TaskPool::new(limits::CLIENT_TASKS_IDLE_MAX),
                 detector: detect::ProtocolDetector::default(),
-                summary_due: Notify::new(),
+                report_due: Notify::new(),
                 refusal_warnings: Cell::new((Instant::now(), 0)),
                 has_stale_findings: Cell::new(false),
             }
@@ -160,17 +161,17 @@ impl Worker {
         match notice {
             HealthNotice::EndpointEjected { service, transport, address, duration } => {
                 self.shared.metrics.ejections.inc();
-                self.summary_due.notify_one();
+                self.report_due.notify_one();
                 self.group.broadcast(move |other| {
                     let endpoint = EndpointRef { service: &service, transport, address };
                     let event = HealthEvent::EjectedElsewhere { endpoint, duration };
                     other.shared.health.observe(event);
-                    other.summary_due.notify_one();
+                    other.report_due.notify_one();
                 });
                 tracing::debug!(%address, ?transport, ?duration, "endpoint ejected");
             }
             HealthNotice::EndpointReturned { address, .. } => {
-                self.summary_due.notify_one();
+                self.report_due.notify_one();
                 tracing::debug!(%address, "endpoint is no longer ejected");
             }
             // Every worker sees the same peer events, so only the first logs them.
@@ -200,15 +201,13 @@ impl Worker {
         let count = |event, reason| {
             shared.metrics.peer_events.get_or_create(&PeerEvent { event, reason }).inc();
         };
+        shared.flows.activity.mark();
         match event {
             PoolEvent::Up { peer, .. }
             | PoolEvent::Down { peer, .. }
-            | PoolEvent::Summary { peer, .. }
-            | PoolEvent::DeadPorts { peer, .. }
+            | PoolEvent::Report { peer }
             | PoolEvent::Draining { peer }
                 if !self.is_call_target(&peer) => {}
-            PoolEvent::Summary { peer, .. } | PoolEvent::DeadPorts { peer, .. }
-                if self.is_unlisted(&peer) => {}
             PoolEvent::Borrowed { peer } => self.handle_connected(&peer),
             PoolEvent::BorrowedLost { peer } => self.handle_disconnected(&peer),
             PoolEvent::Up { peer, connection, dialled, format } => {
@@ -240,50 +239,13 @@ impl Worker {
             PoolEvent::Stream { peer, send, recv } => {
                 self.serve_inbound(InboundStream { peer, send, recv })
             }
-            PoolEvent::Summary { peer, services } => {
-                let event =
-                    HealthEvent::GatewaySummaries { peer: peer_ref(&peer), summaries: &services };
-                shared.health.observe(event);
-            }
-            PoolEvent::DeadPorts { peer, ports } => {
-                let event = HealthEvent::DeadPorts { cluster: &peer.cluster, ports: &ports };
-                shared.health.observe(event);
-            }
+            PoolEvent::Report { peer } => self.apply_report(&peer),
+            PoolEvent::Overdue => self.review_peers(),
             PoolEvent::Draining { peer } => {
                 shared.health.observe(HealthEvent::PeerDraining { peer: peer_ref(&peer) });
             }
         }
         shared.health.dispatch_notices();
-    }
-
-    /// Only the health of these peers counts. An edge only calls, and the gateways of an edge's own
-    /// cluster only relay for it.
-    fn is_call_target(&self, peer: &PeerId) -> bool {
-        peer.edge.is_none() && self.shared.tables.with(|it| peer.cluster != it.local.cluster)
-    }
-
-    /// A gateway that was removed from its cluster can still dial, but does not speak for it.
-    fn is_unlisted(&self, peer: &PeerId) -> bool {
-        let tables = self.shared.tables.current();
-        let listed = tables.snapshot.clusters.get(&peer.cluster).map_or(&[][..], |it| &it.gateways);
-        !listed.is_empty() && listed.iter().all(|it| it.id != peer.gateway)
-    }
-
-    fn handle_connected(&self, peer: &PeerId) {
-        let path = path_stats(&self.shared.pool.stats(peer).unwrap_or_default());
-        self.shared.health.observe(HealthEvent::PeerConnected { peer: peer_ref(peer), path });
-    }
-
-    fn handle_disconnected(&self, peer: &PeerId) {
-        if self.shared.demand.is_on_demand() && !self.shared.pool.has_peer(peer) {
-            self.shared.forget_idle_peers();
-        } else if self.shared.pool.is_lost(peer) {
-            self.shared.health.observe(HealthEvent::PeerLost { peer: peer_ref(peer) });
-            // It may come back by dialling, which reaches only the new process.
-            if self.shared.flows.is_replaced() {
-                self.shared.flows.advance_to(DrainPhase::ClosingIdle);
-            }
-        }
     }
 
     fn may_warn_of_refusal(&self) -> bool {
@@ -350,14 +312,6 @@ fn tunnel_tls(identity: &Identity) -> TunnelTls {
         client: Arc::new(identity.client_config(ExpectedPeer::Role(Role::Gateway), &[])),
         server: Arc::new(identity.server_config(client_auth, &[])),
     }
-}
-
-fn path_stats(stats: &ConnectionStats) -> PathStats {
-    PathStats { rtt: stats.round_trip, pto: stats.probe_timeout }
-}
-
-fn peer_ref(peer: &PeerId) -> PeerRef<'_> {
-    PeerRef { cluster: &peer.cluster, gateway: &peer.gateway }
 }
 
 /// A timeout resets the connection's flows, so the log shows it by default.

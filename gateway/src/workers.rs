@@ -89,7 +89,17 @@ impl Workers {
         &self,
         serve: impl FnOnce(&Worker) -> T + Clone + Send + 'static,
     ) -> Result<Vec<T>, Stopping> {
-        let requests: Vec<_> = self.commands.iter().map(|it| request(it, serve.clone())).collect();
+        self.request_selected(|_| true, serve).await
+    }
+
+    /// The same for the workers whose index `is_selected`.
+    pub(crate) async fn request_selected<T: Send + 'static>(
+        &self,
+        is_selected: impl Fn(usize) -> bool,
+        serve: impl FnOnce(&Worker) -> T + Clone + Send + 'static,
+    ) -> Result<Vec<T>, Stopping> {
+        let selected = self.commands.iter().enumerate().filter(|(index, _)| is_selected(*index));
+        let requests: Vec<_> = selected.map(|(_, it)| request(it, serve.clone())).collect();
         let replies =
             Vec::from_iter(futures::future::join_all(requests).await.into_iter().flatten());
         if replies.is_empty() { Err(Stopping) } else { Ok(replies) }

@@ -7,8 +7,8 @@
 //!   peers' summaries ──────┘                     └──> notices (logs, counters)
 //! ```
 //!
-//! Nothing is healthy or connected by default. A peer that has never connected is `Unknown`, and a
-//! peer's summary expires after [`limits::SUMMARY_AGE_MAX`].
+//! Nothing is healthy or connected by default. A peer that has never connected is `Unknown`. A
+//! gateway's report holds while it responds, and expires [`limits::SUMMARY_AGE_MAX`] after that.
 //!
 //! **Outlier detection** is on by default. An endpoint is ejected after the number of consecutive
 //! 5xx responses or connection failures that [`OutlierDetection`] sets. The ejection time doubles
@@ -25,6 +25,7 @@ mod endpoints;
 mod outlier;
 mod outliers;
 mod peer;
+mod report;
 mod responsiveness;
 mod sample;
 mod shared_addresses;
@@ -34,6 +35,7 @@ mod zones;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use rialto_types::id::{ClusterName, InstanceId, ServiceName};
@@ -51,11 +53,12 @@ pub use check::ActiveHealthCheck;
 pub use dead_ports::dead_ports;
 pub use outliers::{EndpointRef, Outliers};
 pub use peer::GatewayState;
+pub use report::{HealthDelta, HealthReport};
 pub use shared_addresses::shared_addresses;
 pub use zones::GatewayZones;
 
 use outliers::{FailureEffect, OutliersByService};
-use peer::PeerCluster;
+use peer::{Freshness, PeerCluster};
 use responsiveness::Responsiveness;
 use sample::OutlierSampler;
 use slow_start::SlowStartTracker;
@@ -95,19 +98,19 @@ pub enum HealthEvent<'a> {
     /// The first connection to a peer gateway is established, or a new one after it started
     /// draining.
     PeerConnected { peer: PeerRef<'a>, path: PathStats },
-    /// A packet arrived from a peer gateway; `now` is its arrival time and may be slightly in the
-    /// past.
-    PeerSeen { peer: PeerRef<'a>, path: PathStats },
+    /// The most responsive connection to a peer gateway has delivered nothing for `idle_time`. The
+    /// tunnel measures that, without the time for which this process was paused.
+    PeerChecked { peer: PeerRef<'a>, path: PathStats, idle_time: Duration },
     /// The last connection to a peer gateway closed. The tunnel keeps redialling; the gateway gets
     /// no calls until `PeerConnected`.
     PeerLost { peer: PeerRef<'a> },
     /// A peer gateway accepts no new streams.
     PeerDraining { peer: PeerRef<'a> },
-    /// A peer's health summaries for its cluster. Services that it omits keep their last summary.
+    /// A peer gateway's latest report. Repeating it costs nothing.
+    PeerReport { peer: PeerRef<'a>, report: &'a Arc<HealthReport> },
+    /// A cluster's health at this moment, for predictions. Omitted services keep their last summary.
     Summaries { cluster: &'a ClusterName, summaries: &'a [HealthSummary] },
-    /// The same, from one of the cluster's gateways.
-    GatewaySummaries { peer: PeerRef<'a>, summaries: &'a [HealthSummary] },
-    /// The complete list of a peer cluster's ports whose endpoints all fail their health checks.
+    /// The same for all of a cluster's ports whose endpoints all fail their health checks.
     DeadPorts { cluster: &'a ClusterName, ports: &'a [DeadPort] },
 }
 
@@ -207,36 +210,40 @@ impl Health {
                 }
             }
             HealthEvent::PeerConnected { peer, path } => {
-                self.gateway_mut(peer).set_draining(false);
+                let was_draining = self.gateway_mut(peer).set_draining(false);
                 self.observe_seen(peer, path, now);
-            }
-            HealthEvent::PeerSeen { peer, path } => self.observe_seen(peer, path, now),
-            HealthEvent::PeerLost { peer } => {
-                let changed = self.gateway_mut(peer).mark_lost();
-                self.peer_mut(peer.cluster).mark_lost_if_all_down(now);
-                if changed {
-                    let cluster = peer.cluster.clone();
-                    let gateway = peer.gateway.clone();
-                    self.notify(HealthNotice::PeerDown { cluster, gateway });
+                if was_draining {
+                    self.merge_reports(peer.cluster, None, now);
                 }
             }
+            HealthEvent::PeerChecked { peer, path, idle_time } => {
+                // Between these two, a lost gateway stays lost and a responsive one stays up.
+                if idle_time < limits::PEER_SILENCE_MIN / 2 {
+                    self.observe_seen(peer, path, now);
+                } else if idle_time >= path.silence_max() && self.gateway_mut(peer).responds() {
+                    self.observe_lost(peer, now);
+                }
+            }
+            HealthEvent::PeerLost { peer } => self.observe_lost(peer, now),
             HealthEvent::PeerDraining { peer } => {
                 if self.gateway_mut(peer).set_draining(true) {
+                    self.merge_reports(peer.cluster, None, now);
                     let cluster = peer.cluster.clone();
                     let gateway = peer.gateway.clone();
                     self.notify(HealthNotice::PeerDraining { cluster, gateway });
                 }
             }
             HealthEvent::DeadPorts { cluster, ports } => {
-                self.peer_mut(cluster).set_dead_ports(ports, now);
+                self.peer_mut(cluster).set_dead_ports(ports, Freshness::AsOf(now));
             }
-            HealthEvent::GatewaySummaries { peer, summaries } => {
-                self.gateway_mut(peer).set_unserved(summaries);
-                self.observe(HealthEvent::Summaries { cluster: peer.cluster, summaries }, now);
+            HealthEvent::PeerReport { peer, report } => {
+                if self.gateway_mut(peer).set_report(report) {
+                    self.merge_reports(peer.cluster, Some(peer.gateway), now);
+                }
             }
             HealthEvent::Summaries { cluster, summaries } => {
                 self.utilizations.handle_summaries(cluster, summaries, now);
-                if self.peer_mut(cluster).update_summaries(summaries, now) {
+                if self.peer_mut(cluster).update_summaries(summaries, Freshness::AsOf(now), now) {
                     self.recovered_at = Some(now);
                 }
                 self.wake_at(now + limits::SUMMARY_AGE_MAX);
@@ -256,20 +263,33 @@ impl Health {
     }
 
     /// Forgets peers that are not in the snapshot.
-    pub fn handle_snapshot(&mut self, snapshot: &Snapshot) {
-        self.peers.retain(|cluster, peer| {
-            let Some(entry) = snapshot.clusters.get(cluster) else { return false };
-            peer.gateways.retain(|id, _| entry.gateways.iter().any(|g| g.id == *id));
-            true
-        });
+    pub fn handle_snapshot(&mut self, snapshot: &Snapshot, now: Instant) {
+        self.peers.retain(|cluster, _| snapshot.clusters.contains_key(cluster));
+        let is_listed = |peer: PeerRef<'_>| {
+            let cluster = snapshot.clusters.get(peer.cluster);
+            cluster.is_some_and(|entry| entry.gateways.iter().any(|it| it.id == *peer.gateway))
+        };
+        self.remove_gateways(|peer| !is_listed(peer), now);
     }
 
     /// Forgets the gateways whose tunnels were closed on purpose, so that the next call tries them.
-    pub fn retain_gateways(&mut self, keep: impl Fn(PeerRef<'_>) -> bool) {
-        self.peers.retain(|cluster, peer| {
-            peer.gateways.retain(|gateway, _| keep(PeerRef { cluster, gateway }));
-            !peer.gateways.is_empty()
-        });
+    pub fn retain_gateways(&mut self, keep: impl Fn(PeerRef<'_>) -> bool, now: Instant) {
+        self.remove_gateways(|peer| !keep(peer), now);
+        self.peers.retain(|_, peer| !peer.gateways.is_empty());
+    }
+
+    fn remove_gateways(&mut self, is_gone: impl Fn(PeerRef<'_>) -> bool, now: Instant) {
+        let mut changed = Vec::new();
+        for (cluster, peer) in &mut self.peers {
+            let gone =
+                peer.gateways.extract_if(.., |gateway, _| is_gone(PeerRef { cluster, gateway }));
+            if gone.count() > 0 {
+                changed.push(cluster.clone());
+            }
+        }
+        for cluster in &changed {
+            self.merge_reports(cluster, None, now);
+        }
     }
 
     /// Adopts the counters for a new snapshot.
@@ -312,19 +332,12 @@ impl Health {
         }
     }
 
-    /// Discounts the time for which this process was paused from its peers' silence. Call this
-    /// before `handle_timeout`.
-    pub fn handle_pause(&mut self, paused: Duration, now: Instant) {
-        let gateways = self.peers.values_mut().flat_map(|peer| peer.gateways.values_mut());
-        gateways.for_each(|gateway| gateway.discount_pause(paused, now));
-    }
-
     /// When `handle_timeout` should be called next.
     pub fn poll_timeout(&self) -> Option<Instant> {
         self.next_timeout
     }
 
-    /// Ends ejections, marks unresponsive peers as down, and expires old summaries.
+    /// Ends ejections, and expires old summaries.
     pub fn handle_timeout(&mut self, now: Instant) {
         if self.next_timeout.is_none_or(|next| now < next) {
             return;
@@ -333,12 +346,7 @@ impl Health {
         self.outliers.handle_timeout(now, |transport, address| {
             notices.push(HealthNotice::EndpointReturned { transport, address });
         });
-        for (cluster, peer) in &mut self.peers {
-            for gateway in peer.expire_gateways(now) {
-                notices.push(HealthNotice::PeerDown { cluster: cluster.clone(), gateway });
-            }
-            peer.expire_summaries(now);
-        }
+        self.peers.values_mut().for_each(|peer| peer.expire_summaries(now));
         for notice in notices {
             self.notify(notice);
         }
@@ -353,9 +361,9 @@ impl Health {
     }
 
     /// A peer gateway's state as this gateway sees it.
-    pub fn gateway_state(&self, peer: PeerRef<'_>, now: Instant) -> GatewayState {
+    pub fn gateway_state(&self, peer: PeerRef<'_>) -> GatewayState {
         let known = self.peers.get(peer.cluster).and_then(|p| p.gateways.get(peer.gateway));
-        known.map_or(GatewayState::Unknown, |gateway| gateway.state(now))
+        known.map_or(GatewayState::Unknown, peer::PeerGatewayHealth::state)
     }
 
     /// Whether a peer gateway has reported that it reaches no endpoint of this port.
@@ -539,18 +547,34 @@ impl Health {
     }
 
     fn observe_seen(&mut self, peer: PeerRef<'_>, path: PathStats, now: Instant) {
-        let gateway = self.gateway_mut(peer);
-        let changed = gateway.mark_seen(path, now);
-        if let Some(next) = gateway.next_deadline() {
-            self.wake_at(next);
-        }
-        if changed {
+        if self.gateway_mut(peer).mark_seen(path) {
+            self.merge_reports(peer.cluster, None, now);
             if self.peer_mut(peer.cluster).mark_recovered(now) {
                 self.recovered_at = Some(now);
             }
             let cluster = peer.cluster.clone();
             let gateway = peer.gateway.clone();
             self.notify(HealthNotice::PeerUp { cluster, gateway });
+        }
+    }
+
+    fn observe_lost(&mut self, peer: PeerRef<'_>, now: Instant) {
+        let has_changed = self.gateway_mut(peer).mark_lost();
+        self.peer_mut(peer.cluster).mark_lost_if_all_down();
+        if has_changed {
+            self.merge_reports(peer.cluster, None, now);
+            let cluster = peer.cluster.clone();
+            let gateway = peer.gateway.clone();
+            self.notify(HealthNotice::PeerDown { cluster, gateway });
+        }
+    }
+
+    fn merge_reports(&mut self, cluster: &ClusterName, newest: Option<&InstanceId>, now: Instant) {
+        if self.peer_mut(cluster).merge_reports(newest, now) {
+            self.recovered_at = Some(now);
+        }
+        if let Some(expiry) = self.peer_mut(cluster).next_deadline() {
+            self.wake_at(expiry);
         }
     }
 

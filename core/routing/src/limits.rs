@@ -119,7 +119,7 @@ pub(crate) const SHARED_ADDRESSES_SHOWN_MAX: usize = 5;
 pub(crate) const RETRYING_SERVICES_MAX: usize = 16_384;
 /// Failing endpoints of one service that a gateway remembers; beyond that it ejects no new ones.
 pub(crate) const OUTLIERS_MAX: usize = 65_536;
-/// A peer's health summary older than this is Unknown: several heartbeats were lost.
+/// A summary becomes Unknown this long after the last gateway that reported it has gone silent.
 pub(crate) const SUMMARY_AGE_MAX: Duration = Duration::from_secs(5);
 /// Service ports that one peer cluster may summarise: its services, with a few ports each.
 pub(crate) const SUMMARIES_PER_PEER_MAX: usize = 4 * SERVICES_PER_CLUSTER_MAX;

@@ -112,9 +112,14 @@ impl PathMonitor {
         }
     }
 
-    /// Whether its peer has been gone for a while.
+    /// Whether time alone changes nothing, so that an idle path need not be measured.
+    pub fn is_settled(&self) -> bool {
+        self.verdict == Verdict::Usual && self.starved_periods == 0 && self.congested_periods == 0
+    }
+
+    /// Whether it has not been measured for a while.
     pub fn is_stale(&self, now: Instant) -> bool {
-        now >= self.period_start + limits::TCP_TRIAL_TIME
+        now >= self.drops_large_until.max(self.period_start + limits::TCP_TRIAL_TIME)
     }
 
     pub fn problems(&self, now: Instant) -> impl Iterator<Item = PathProblem> + use<> {

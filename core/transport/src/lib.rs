@@ -3,6 +3,7 @@
 //!
 //! - `congestion`: the QUIC tunnel's window; `send_queue`: the TCP tunnel's queues
 //! - `keep_alive`: when either transport pings, and its idle timeout
+//! - `probes`: which idle connection pings a peer for all the others
 //! - `early_data`: which of a client's first bytes may be sent before the peer has accepted
 //! - `memory`: how large a buffer may become
 
@@ -12,4 +13,5 @@ pub mod early_data;
 pub mod keep_alive;
 pub mod limits;
 pub mod memory;
+pub mod probes;
 pub mod send_queue;

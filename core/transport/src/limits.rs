@@ -105,6 +105,25 @@ pub(crate) const PACING_LONG_PATH: Duration = Duration::from_millis(10);
 
 /// A connection without a reply for this long pings, which reveals an outage of one direction.
 pub(crate) const REPLY_INTERVAL: Duration = Duration::from_millis(500);
+/// A connection rests when it has carried no data for this long: two sweeps return its credit.
+pub(crate) const REST_DELAY: Duration = Duration::from_millis(2_500);
+/// The idle time, besides the round trip, from which a reply is overdue: one ping was lost. The
+/// round trip counts up to the second limit, so that this comes before new flows avoid the peer.
+pub(crate) const REPLY_OVERDUE: Duration = Duration::from_millis(400);
+pub(crate) const REPLY_OVERDUE_ROUND_TRIP_MAX: Duration = Duration::from_millis(300);
+/// Connections that wake for another's silence start with its idle time, up to this. They then have
+/// time to get a reply before new flows avoid them.
+pub(crate) const INHERITED_IDLE_TIME_MAX: Duration = Duration::from_millis(500);
+/// A peer is pinged every `TUNNEL_KEEP_ALIVE` for this long after its last flow.
+pub(crate) const PEER_IN_USE_TIME: Duration = Duration::from_secs(30);
+/// The interval after that. With the silence that follows, it stays below `SILENT_ALONE_MAX`.
+pub(crate) const UNUSED_PEER_PING_INTERVAL: Duration = Duration::from_secs(2);
+/// How often the dialling side pings a resting connection. NATs forget UDP after as little as 30 s
+/// (RFC 9308, 3.2), and load balancers close idle TCP connections after 50 or 60 s.
+pub const QUIC_RESTING_PING_INTERVAL: Duration = Duration::from_secs(25);
+pub const TCP_RESTING_PING_INTERVAL: Duration = Duration::from_secs(45);
+/// Either side pings within this multiple of `tunnel.outageMax`. QUIC times out at four times that.
+pub const RESTING_PING_OUTAGES_MAX: u32 = 3;
 /// Flows resume within this time after an outage.
 pub const OUTAGE_PROBE_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a gateway may be the only unresponsive one of its cluster. After a common outage, the

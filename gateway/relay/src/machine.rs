@@ -24,11 +24,11 @@ use rialto_types::resource::service::AppProtocol;
 use rialto_wire::endpoint_tls::{self, CertificateFiles, EndpointConnector};
 use rialto_wire::identity::tls::SERVER_NAME;
 use rialto_wire::identity::{ClientAuth, ExpectedPeer, Identity, peer};
+use rialto_wire::starvation::timeout;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpStream;
-use tokio::time::timeout;
 
 use crate::copy::{RelayBytes, RelayMeter, relay_sockets};
 use crate::limits;

@@ -18,8 +18,8 @@ use rialto_types::local::EndpointProxy;
 
 use rialto_types::backend_tls::{EndpointTls, TlsTable};
 use rialto_types::resource::service::AppProtocol;
+use rialto_wire::starvation::timeout;
 use tokio::net::TcpStream;
-use tokio::time::timeout;
 
 use super::EndpointAttempt;
 use crate::limits;

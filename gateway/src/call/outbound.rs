@@ -425,13 +425,27 @@ impl PeerAttempt<'_> {
         }
         let has_other_way =
             || pool.has_replacement(self.peer, connection) || self.query.has_fallback(self.tables);
-        let retries = self.retry.retries;
+        self.retry.retries.may_abandon_gateway()
+            && (self.has_other_target() || (connection.is_stalled() && has_other_way()))
+    }
+
+    /// Whether the peer still responds. One that has had no calls for a while is probed rarely, and
+    /// a request that cannot be sent twice must not be the one that finds it gone.
+    pub(crate) async fn confirm_peer(&self, connection: &TunnelConnection) -> bool {
+        while !connection.confirm().await {
+            self.shared.pool.mark_suspect(self.peer);
+            if connection.is_closed() || connection.is_stalled() || self.has_other_target() {
+                return false;
+            }
+        }
+        true
+    }
+
+    fn has_other_target(&self) -> bool {
         let peer = TriedTarget::Gateway(self.peer.clone());
-        let tried: Vec<TriedTarget> = retries.tried().cloned().chain([peer]).collect();
+        let tried: Vec<TriedTarget> = self.retry.retries.tried().cloned().chain([peer]).collect();
         let Self { shared, tables, query, .. } = *self;
-        retries.may_abandon_gateway()
-            && (TargetSelector { shared, tables, query }.choose(&tried).is_ok()
-                || (connection.is_stalled() && has_other_way()))
+        TargetSelector { shared, tables, query }.choose(&tried).is_ok()
     }
 
     /// How long a call that can go nowhere else waits for the peer's acceptance. A dead peer's

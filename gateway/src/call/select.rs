@@ -5,6 +5,7 @@ use std::fmt::{self, Write as _};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
+use rialto_gateway_io::clock;
 use rialto_gateway_tunnel::pool::PeerId;
 use rialto_routing::choose::{self, CallError, Choice, NoTrace, RouteRequest, Stage};
 use rialto_routing::failure::fallback;
@@ -188,7 +189,7 @@ impl<'a> TargetSelector<'a> {
         let TargetQuery { service, endpoint, port, flow, caller, draw } = *self.query;
         let request = RouteRequest { service, port, flow, caller: Some(caller), excluded };
         let Tables { snapshot, local, .. } = self.tables;
-        let now = self.shared.health.now_capped();
+        let now = clock::coarse();
         let health = self.shared.health.state.borrow();
         if let Some(endpoint) = endpoint {
             let named = (&request, endpoint);

@@ -11,15 +11,11 @@ use crate::shared::Tables;
 impl GatewayControl {
     /// Reports the endpoints that two workspaces claim.
     pub(super) async fn check_addresses(self: Arc<Self>) {
-        let mut checked = None;
         loop {
+            self.tables_changed.notified().await;
             tokio::time::sleep(limits::ADDRESS_CHECK_INTERVAL).await;
             let tables = self.workers.request_first(|it| it.shared.tables.with(Tables::clone));
             let Ok(Tables { snapshot, local, .. }) = tables.await else { continue };
-            let version = (snapshot.revision, local.epoch, local.revision);
-            if checked.replace(version) == Some(version) {
-                continue;
-            }
             let owners = snapshot.owners.as_ref();
             let found = owners.and_then(|owners| shared_addresses(&owners.workspaces, &local));
             if self.metrics.shared_addresses.send_replace(found.clone()) != found {

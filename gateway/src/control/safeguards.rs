@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use rialto_types::snapshot::Snapshot;
 use tokio::sync::watch;
+use tokio::time::timeout_at;
 
-use crate::limits;
 use crate::metrics::Metrics;
 use crate::shared::CallerValidity;
 use crate::worker::Worker;
@@ -24,6 +24,10 @@ struct Facts {
 }
 
 impl Facts {
+    fn expiry(self) -> Option<Instant> {
+        Some(self.confirmed? + self.grace?)
+    }
+
     fn validity(self, now: Instant) -> CallerValidity {
         match (self.grace.filter(|_| !self.is_upgrading), self.confirmed) {
             (None, _) => CallerValidity::Unlimited,
@@ -68,7 +72,11 @@ impl Safeguards {
                     tracing::warn!("no agent for `callerGrace`; new connections have no identity");
                 }
             }
-            let _ = tokio::time::timeout(limits::WORKER_TICK, changes.changed()).await;
+            let expiry = facts.expiry().filter(|_| validity == CallerValidity::Current);
+            match expiry {
+                Some(expiry) => drop(timeout_at(expiry.into(), changes.changed()).await),
+                None => drop(changes.changed().await),
+            }
         }
     }
 }

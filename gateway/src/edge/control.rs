@@ -181,7 +181,7 @@ pub(crate) fn explain(worker: &Worker, request: &EdgeExplainRequest) -> Option<E
 /// Never returns.
 pub(crate) async fn reload_certificates(state: Arc<EdgeState>) {
     loop {
-        tokio::time::sleep(limits::EDGE_CERTIFICATE_RELOAD_INTERVAL).await;
+        rialto_wire::ticks::tick(limits::EDGE_CERTIFICATE_RELOAD_INTERVAL).await;
         let state = Arc::clone(&state);
         if let Err(error) = spawn_blocking(move || state.certificates.reload()).await {
             tracing::error!(%error, "cannot reload the certificates");

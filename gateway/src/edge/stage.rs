@@ -6,6 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use rialto_gateway_http::authorizer::CALLER_HEADER;
+use rialto_gateway_io::clock;
 use rialto_gateway_telemetry::access_log::EdgeRecord;
 use rialto_routing::choose::{self, CallError, RouteFilters};
 use rialto_routing::edge::{
@@ -190,7 +191,7 @@ fn client_of(view: &EdgeView, client: &EdgeClient, head: &RequestHead) -> (IpAdd
 
 fn health_response(view: &EdgeView, tables: &Tables, shared: &WorkerState) -> RouteResponse {
     let local = LocalView { table: &tables.local, health: &shared.health.state.borrow() };
-    let now = shared.health.now_capped();
+    let now = clock::coarse();
     let is_out = view.state.is_stopping()
         || edge::health_failure(view.router.table(), &tables.snapshot, local, now).is_some();
     let headers = vec![HeaderField { name: "cache-control".into(), value: "no-store".into() }];

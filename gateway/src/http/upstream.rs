@@ -197,6 +197,10 @@ impl UpstreamPool {
         }
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.count.get() == 0 && self.http2.is_empty()
+    }
+
     pub(super) fn close_expired(&self) {
         self.http2.close_expired(limits::HTTP2_ACK_TIME_MAX);
         self.read_only.remove_expired();

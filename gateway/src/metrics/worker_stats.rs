@@ -10,15 +10,18 @@ use prometheus_client::encoding::{DescriptorEncoder, EncodeGaugeValue, EncodeMet
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Unit;
+use rialto_types::traffic::LinkReport;
 
 use super::PeerLabel;
 
-/// One worker's gauges, which it updates every second.
+/// One worker's gauges, which it updates after a change.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct WorkerStats {
     pub listeners: usize,
     pub access_log_dropped: u64,
     pub peers: BTreeMap<PeerLabel, PeerStats>,
+    /// Set while the worker has no traffic to report.
+    pub idle_links: Option<Vec<LinkReport>>,
 }
 
 /// Connections of one worker to one peer gateway.
@@ -46,6 +49,12 @@ impl WorkerStatsMap {
     pub(crate) fn update(&self, worker: usize, change: impl FnOnce(&mut WorkerStats)) {
         let mut workers = self.0.lock();
         change(workers.entry(worker).or_default());
+    }
+
+    /// The links of the workers that have no traffic, by worker.
+    pub(crate) fn idle_links(&self) -> BTreeMap<usize, Vec<LinkReport>> {
+        let workers = self.0.lock();
+        workers.iter().filter_map(|(index, it)| Some((*index, it.idle_links.clone()?))).collect()
     }
 
     /// Aggregates the workers' gauges. A listener counts only if every worker has opened it.

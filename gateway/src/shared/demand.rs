@@ -80,6 +80,11 @@ impl DemandTracker {
         services.len() < before
     }
 
+    /// Whether sweeps decide when tunnels close or imports end.
+    pub(crate) fn awaits_expiry(&self) -> bool {
+        (self.is_on_demand() || self.reports_use.get()) && !self.services.borrow().is_empty()
+    }
+
     /// The services that were in use since the last call of this.
     pub(crate) fn take_used(&self) -> Vec<ServiceName> {
         let mut services = self.services.borrow_mut();

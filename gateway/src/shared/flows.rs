@@ -12,6 +12,7 @@ use rialto_gateway_io::notify::wait_until;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 
+use super::activity::Activity;
 use crate::limits;
 use crate::metrics::{Metrics, Side, SideLabel};
 
@@ -32,6 +33,7 @@ pub(crate) enum DrainPhase {
 
 #[derive(Default)]
 pub(crate) struct FlowTracker {
+    pub(crate) activity: Activity,
     /// The open flows by side: of this worker, and of the whole gateway.
     open: [Cell<usize>; 2],
     gauges: [Gauge; 2],
@@ -74,6 +76,7 @@ impl FlowTracker {
         if self.gauges.iter().map(|gauge| gauge.get()).sum::<i64>() >= limits::FLOWS_MAX {
             return None;
         }
+        self.activity.mark();
         self.open[side as usize].update(|open| open + 1);
         self.gauges[side as usize].inc();
         let is_awaited = !self.is_draining();
@@ -174,6 +177,7 @@ impl FlowTracker {
 
 impl Drop for FlowGuard {
     fn drop(&mut self) {
+        self.flows.activity.mark();
         self.flows.open[self.side as usize].update(|open| open - 1);
         self.flows.gauges[self.side as usize].dec();
         self.flows.awaited.update(|count| count - usize::from(self.is_awaited));

@@ -114,7 +114,8 @@ impl OutboundTcp<'_> {
             return None;
         }
         let is_long_path = || tunnel.stats().round_trip_min >= limits::TUNNEL_SHORT_PATH;
-        EarlyDataPolicy::new(self.shared.sends_early_data, is_long_path)
+        // Bytes that cannot be sent twice go only to a peer that has replied lately.
+        EarlyDataPolicy::new(self.shared.sends_early_data && tunnel.is_confirmed(), is_long_path)
     }
 
     async fn may_be_http(&self, server: Option<ServerStream<'_>>) -> bool {

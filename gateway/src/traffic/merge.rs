@@ -8,7 +8,11 @@ use rialto_types::id::ServiceName;
 use rialto_types::traffic::{LinkReport, TrafficCounts, TrafficKey, TrafficRecord, TrafficReport};
 
 /// The result keeps the first report's interval, so consecutive results have no gap between them.
-pub(crate) fn merge(reports: Vec<TrafficReport>) -> TrafficReport {
+/// `idle_links` are from the last reports of the workers that were not asked.
+pub(crate) fn merge(
+    reports: Vec<TrafficReport>,
+    idle_links: impl Iterator<Item = LinkReport>,
+) -> TrafficReport {
     let mut reports = reports.into_iter();
     let mut merged = reports.next().unwrap_or_default();
     let of_link = |link: LinkReport| ((link.cluster.clone(), link.gateway.clone()), link);
@@ -29,6 +33,18 @@ pub(crate) fn merge(reports: Vec<TrafficReport>) -> TrafficReport {
                 Entry::Occupied(mut known) => merge_link(known.get_mut(), &link),
                 Entry::Vacant(slot) => drop(slot.insert(link)),
             }
+        }
+    }
+    for (key, idle) in idle_links.map(of_link) {
+        let idle = LinkReport { packets_sent: 0, packets_lost: 0, ..idle };
+        match links.entry(key) {
+            Entry::Occupied(mut known) => {
+                // Its round trip is old, so it counts only if there is no other.
+                let round_trip_us =
+                    if known.get().connections > 0 { u64::MAX } else { idle.round_trip_us };
+                merge_link(known.get_mut(), &LinkReport { round_trip_us, ..idle });
+            }
+            Entry::Vacant(slot) => drop(slot.insert(idle)),
         }
     }
     merged.entries =

@@ -46,7 +46,7 @@ impl Worker {
         self.has_flows()
     }
 
-    fn has_flows(&self) -> bool {
+    pub(super) fn has_flows(&self) -> bool {
         Side::BOTH.into_iter().any(|side| self.shared.flows.count(side) > 0)
     }
 

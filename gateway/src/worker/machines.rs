@@ -5,6 +5,7 @@ use std::io;
 use std::net::Ipv4Addr;
 use std::rc::Rc;
 
+use rialto_gateway_io::clock;
 use rialto_gateway_io::socket::tls::SocketTls;
 use rialto_gateway_relay::machine::{MachineHeader, MachineReply, respond};
 use rialto_routing::authorize::machine::{self, MachineRefusal};
@@ -95,7 +96,8 @@ impl Worker {
     fn reply_to_host(&self, destination: &VipKey, port: u16) -> MachineReply {
         let WorkerState { tables, health, pool, .. } = &*self.shared;
         let unreachable = [pool.unreachable_peers(), pool.suspects()].concat();
-        let (tables, now) = (tables.current(), health.now_capped());
+        let tables = tables.current();
+        let now = clock::coarse();
         let peers = (&*health.state.borrow(), &unreachable[..]);
         match is_cut_off(&tables.snapshot, &tables.local, peers, (&destination.service, port), now)
         {

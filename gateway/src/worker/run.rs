@@ -1,39 +1,32 @@
-//! The worker's main loop: commands and periodic work.
+//! The worker's main loop: commands, and changes of its tables.
 
-use std::collections::BTreeMap;
 use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 
-use rialto_gateway_tunnel::pool::ConnectionReport;
 use rialto_routing::admission::rate;
 use rialto_routing::authorize::requirements;
 use rialto_routing::choose::boundary;
-use rialto_routing::health::{self, GatewayZones, HealthEvent};
+use rialto_routing::health::{self, GatewayZones, HealthReport};
 use rialto_routing::imports;
 use rialto_types::finding::{Finding, FindingLevel};
 use rialto_types::id::ServiceName;
 use rialto_wire::identity::{self, ExpectedPeer};
 use tokio::sync::mpsc;
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
+use tokio::time::{Instant, sleep_until};
 
-use super::{Worker, WorkerCommand, shortages};
-use crate::metrics::{PeerLabel, PeerStats};
+use super::upkeep::UpkeepSchedule;
+use super::{Worker, WorkerCommand};
+use crate::ingress;
 use crate::shared::Tables;
-use crate::{ingress, limits, traffic};
 
 impl Worker {
     pub(super) async fn run(self: Rc<Self>, mut commands: mpsc::Receiver<WorkerCommand>) {
         self.apply_tables(self.shared.tables.with(Tables::clone));
-        let mut ticks = interval(limits::WORKER_TICK);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let flows = &self.shared.flows;
-        let shared = Rc::clone(&self.shared);
-        flows.spawn(async move { shared.telemetry.access_log.flush_periodically().await });
         let http = Rc::clone(&self.http);
-        flows.spawn(async move { http.reap_idle().await });
+        self.shared.flows.spawn(async move { http.close_idle_at_drain().await });
         let now = Instant::now();
-        let mut timers = PeriodicTimers { summary: now, listen: now, certificates: now };
+        let mut schedule = UpkeepSchedule::new();
         // Commands and timers continue during the drain, so policies and trust still apply.
         let mut deadline: Option<Instant> = None;
         let mut drained = pin!(self.drain());
@@ -53,8 +46,8 @@ impl Worker {
                 },
                 () = &mut drained, if deadline.is_some() => break,
                 () = sleep_until(deadline.unwrap_or(now)), if deadline.is_some() => break,
-                () = self.summary_due.notified() => self.publish_summary(),
-                _ = ticks.tick() => self.tick(&mut timers),
+                () = self.report_due.notified() => self.publish_report(),
+                () = self.wait_for_tick(&mut schedule) => self.tick(&mut schedule),
             }
         }
         drop(commands);
@@ -63,6 +56,8 @@ impl Worker {
 
     pub(crate) fn apply_tables(&self, tables: Tables) {
         let before = self.shared.replace_tables(tables.clone());
+        let now = std::time::Instant::now();
+        self.shared.flows.activity.mark();
         let Tables { snapshot, local, .. } = &tables;
         let edge = tables.frontend.as_ref().map(|it| it.caller());
         let zones = GatewayZones::from_table(&local.zones, &self.gateway, edge);
@@ -76,7 +71,6 @@ impl Worker {
         if !std::sync::Arc::ptr_eq(&before.local, local) {
             self.reset_revoked_hosts();
             let tables = (&*before.local, &**local);
-            let now = std::time::Instant::now();
             self.shared.health.state.borrow_mut().handle_table(snapshot, tables, now);
         }
         // Routes and policies concern no listener, and only the tunnels that open on demand.
@@ -98,28 +92,21 @@ impl Worker {
         let is_relay = snapshot.clusters.get(&local.cluster).is_some_and(|own| own.relay);
         self.shared.pool.avoid_relays(boundary::avoided_relays(snapshot, &local.cluster, &relays));
         self.shared.pool.set_relays(relays, is_relay);
-        self.shared.health.state.borrow_mut().handle_snapshot(snapshot);
+        self.shared.health.state.borrow_mut().handle_snapshot(snapshot, now);
         self.update_tunnels();
+        self.review_peers();
         self.reconcile_listeners();
-        self.publish_summary();
+        self.publish_report();
     }
 
     /// A relay, and a gateway that cannot be dialled, keep tunnels to all clusters.
-    fn update_tunnels(&self) {
+    pub(super) fn update_tunnels(&self) {
         let Tables { snapshot, local, .. } = self.shared.tables.with(Tables::clone);
         let is_relay = snapshot.clusters.get(&local.cluster).is_some_and(|own| own.relay);
         let needs_all =
             self.frontend.is_none() && (is_relay || self.shared.pool.endpoint().is_outbound_only());
         self.shared.demand.update_clusters(&snapshot, &local.cluster, needs_all);
         self.shared.update_peers();
-    }
-
-    fn close_idle_tunnels(&self, now: std::time::Instant) {
-        let timeout = self.shared.tables.with(|it| Some(it.snapshot.on_demand()?.idle_timeout));
-        let timeout = imports::tunnel_idle_timeout(timeout.unwrap_or(Duration::MAX));
-        if self.shared.demand.sweep(timeout, now) && self.shared.demand.is_on_demand() {
-            self.update_tunnels();
-        }
     }
 
     /// Opens and closes listeners, and updates the findings.
@@ -157,95 +144,17 @@ impl Worker {
         }
     }
 
-    fn tick(&self, timers: &mut PeriodicTimers) {
-        let now = std::time::Instant::now();
-        self.shared.flows.reap_tasks();
-        self.shared.health.handle_tick(now);
-        let connections = self.live_connections();
-        let to_gateways = connections.iter().filter(|report| self.is_call_target(&report.peer));
-        for report in to_gateways.filter(|report| report.idle_time < limits::WORKER_TICK) {
-            let path = super::path_stats(&report.stats);
-            let peer = super::peer_ref(&report.peer);
-            self.shared.health.observe(HealthEvent::PeerSeen { peer, path });
-        }
-        self.shared.health.state.borrow_mut().handle_timeout(now);
-        self.shared.health.dispatch_notices();
-        self.shared.telemetry.flush();
-        self.shared.telemetry.taps.handle_timeout(now);
-        if reset_if_due(&mut timers.summary, limits::SUMMARY_INTERVAL) {
-            let Tables { snapshot, local, .. } = &*self.shared.tables.current();
-            self.shared.health.state.borrow_mut().handle_utilization(snapshot, local, now);
-            self.publish_summary();
-            // A host may have been revoked while it was being dialled.
-            self.reset_revoked_hosts();
-            self.export_stats(&connections);
-            self.close_idle_tunnels(now);
-            shortages::check_open_files(&self.shared.metrics);
-            if self.has_stale_findings.get() {
-                self.update_findings();
-            }
-        }
-        self.listeners.borrow_mut().reopen_recovered(&self.shared, self.group.index);
-        if reset_if_due(&mut timers.listen, limits::LISTEN_RETRY) {
-            self.reconcile_listeners();
-        }
-        if reset_if_due(&mut timers.certificates, limits::CERTIFICATE_CHECK_INTERVAL) {
-            self.close_expired();
-        }
-    }
-
-    /// A connection that waits out an outage must not make its peer look connected.
-    fn live_connections(&self) -> Vec<ConnectionReport> {
-        let mut connections = self.shared.pool.connections();
-        connections.retain(|report| report.idle_time < limits::REPORTED_IDLE_MAX);
-        connections
-    }
-
-    fn export_stats(&self, connections: &[ConnectionReport]) {
-        let mut peers: BTreeMap<PeerLabel, PeerStats> = BTreeMap::new();
-        for ConnectionReport { peer, stats, .. } in connections.iter().filter(|it| !it.borrowed) {
-            let label =
-                PeerLabel { cluster: peer.cluster.to_string(), gateway: peer.gateway.to_string() };
-            let gauges = PeerStats {
-                connections: 1,
-                round_trip: stats.round_trip,
-                packets_lost: stats.packets_lost,
-            };
-            peers.entry(label).and_modify(|known| known.merge(&gauges)).or_insert(gauges);
-        }
-        self.shared.metrics.workers.update(self.group.index, |gauges| {
-            let dropped = self.shared.telemetry.access_log.dropped();
-            if std::mem::replace(&mut gauges.access_log_dropped, dropped) < dropped {
-                shortages::report_dropped_lines(&self.shared.metrics);
-            }
-            gauges.peers = peers;
-        });
-    }
-
-    pub(crate) fn report_traffic(&self) -> rialto_types::traffic::TrafficReport {
-        let connections = self.live_connections();
-        let totals = &self.shared.metrics.traffic;
-        let now = std::time::Instant::now();
-        let mut report = self.shared.telemetry.traffic.take_report(&connections, totals, now);
-        if self.frontend.is_some()
-            || self.shared.tables.with(|it| it.snapshot.on_demand().is_some())
-        {
-            traffic::add_failed_links(&mut report, self.shared.pool.unreachable_peers());
-        }
-        // An edge's connection to its own cluster's relay links no two clusters.
-        self.shared.tables.with(|it| report.links.retain(|link| link.cluster != it.local.cluster));
-        report
-    }
-
-    fn publish_summary(&self) {
+    /// The first worker reports for all, which tell each other of ejections.
+    pub(super) fn publish_report(&self) {
         // Peers do not call such a gateway, and could not read the names of its own services.
-        if self.frontend.is_some() || self.shared.flows.is_replaced() {
+        if !self.is_first() || self.frontend.is_some() || self.shared.flows.is_replaced() {
             return;
         }
         let Tables { snapshot, local, .. } = self.shared.tables.with(Tables::clone);
         let now = std::time::Instant::now();
         let summaries = self.shared.health.state.borrow().local_summaries(&snapshot, &local, now);
-        self.shared.pool.publish_summary(summaries, health::dead_ports(&snapshot, &local));
+        let dead = health::dead_ports(&snapshot, &local);
+        self.shared.pool.publish_report(HealthReport::new(summaries, dead));
     }
 
     /// Connections that were authenticated by a CA in `rotated` may stay open.
@@ -259,16 +168,6 @@ impl Worker {
             let refuses =
                 |bundle| identity::peer::verify(certificates, bundle, &expected, now).is_err();
             refuses(&bundle) && refuses(rotated)
-        });
-    }
-
-    /// After its certificate and the grace period have expired, a connection stays open only if the
-    /// same peer has another one with a valid certificate.
-    fn close_expired(&self) {
-        self.shared.pool.close_expired(|certificates| {
-            let not_after = identity::peer::not_after(certificates);
-            let grace = self.identity.grace();
-            not_after.is_ok_and(|end| end.plus(grace) < identity::now())
         });
     }
 }
@@ -289,19 +188,4 @@ fn missing_load_finding<'a>(
     let fix = "return the header `endpoint-load-metrics` in responses to its HTTP health check; in \
          Kubernetes, install metrics-server and set resource requests or limits for its pods";
     Some(Finding::new("usage", FindingLevel::Warning, text).with_fix(fix))
-}
-
-/// When each periodic task last ran.
-struct PeriodicTimers {
-    summary: Instant,
-    listen: Instant,
-    certificates: Instant,
-}
-
-fn reset_if_due(last: &mut Instant, every: Duration) -> bool {
-    let is_due = last.elapsed() >= every;
-    if is_due {
-        *last = Instant::now();
-    }
-    is_due
 }

@@ -476,6 +476,13 @@ async fn a_tcp_port_refuses_connections_until_it_has_a_healthy_endpoint() {
         until_async("a closed listener", is_closed).await;
         world.is_healthy = true;
         world.apply();
+        // West listens on the same address, and knows first.
+        let is_healthy = || {
+            let (health, now) = (east.shared.health.state.borrow(), std::time::Instant::now());
+            let summary = health.peer_summary(&name("west"), &service(), PORT, now);
+            summary.is_some_and(|(counts, _)| counts.usable > 0)
+        };
+        until("west's report", is_healthy).await;
         until_async("an open listener", async || !refuses().await).await;
         assert_eq!(world.ask("east").await.expect("served"), b"far");
     })

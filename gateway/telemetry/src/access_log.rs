@@ -161,14 +161,6 @@ impl AccessLog {
         }
     }
 
-    /// Flushes periodically. Never returns.
-    pub async fn flush_periodically(&self) {
-        loop {
-            tokio::time::sleep(limits::ACCESS_LOG_DELAY_MAX).await;
-            self.flush();
-        }
-    }
-
     /// The number of records dropped because the output was too slow or failed.
     pub fn dropped(&self) -> u64 {
         self.dropped.get()

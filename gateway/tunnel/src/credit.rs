@@ -85,6 +85,7 @@ pub(crate) struct FlowControl {
     updates: Vec<CreditUpdate>,
     next_sweep: Option<Instant>,
     idle_sweeps: u32,
+    had_flows: bool,
 }
 
 /// The credit of one stream in both directions.
@@ -127,6 +128,7 @@ impl FlowControl {
             updates: Vec::new(),
             next_sweep: None,
             idle_sweeps: 0,
+            had_flows: false,
         }
     }
 
@@ -153,8 +155,19 @@ impl FlowControl {
 
     /// A flow was opened by either side.
     pub(crate) fn handle_opened(&mut self) {
+        self.had_flows = true;
         self.idle_sweeps = 0;
         self.refill_spare();
+    }
+
+    /// Whether a flow was open at any time since the last call. Call it after `sweep`.
+    pub(crate) fn take_had_flows(&mut self) -> bool {
+        std::mem::take(&mut self.had_flows)
+    }
+
+    /// Whether sweeps must go on without flows, until they have returned the spare credit.
+    pub(crate) fn awaits_sweep(&self) -> bool {
+        self.spare > 0 && !self.had_flows
     }
 
     /// Borrows spare credit if the stream cannot send `wanted` bytes otherwise.
@@ -221,10 +234,12 @@ impl FlowControl {
         has_flows: bool,
         now: Instant,
     ) {
+        self.had_flows |= has_flows;
         if self.version == TunnelVersion::V1 || self.next_sweep.is_some_and(|next| now < next) {
             return;
         }
-        self.next_sweep = Some(now + limits::CREDIT_SWEEP_INTERVAL);
+        // Ticks are not exactly on time, and the one in a second must not be too early.
+        self.next_sweep = Some(now + limits::CREDIT_SWEEP_INTERVAL - limits::TUNNEL_TICK / 2);
         for (id, stream) in streams {
             self.queue_update(CreditKind::Return, id, stream.send.release_unused());
         }

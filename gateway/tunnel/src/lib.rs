@@ -33,6 +33,7 @@ mod error;
 pub mod fuzz;
 pub mod header;
 pub mod limits;
+mod liveness;
 mod load;
 pub mod message;
 mod migration;
@@ -48,7 +49,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use rialto_wire::starvation;
 use tokio::time::{Instant, sleep};
+
+use liveness::Liveness;
 
 pub use credit::TunnelVersion;
 pub use endpoint::{
@@ -205,11 +209,32 @@ impl TunnelConnection {
     }
 
     pub fn stats(&self) -> ConnectionStats {
-        dispatch!(&self.0, connection => connection.stats())
+        let own = dispatch!(&self.0, connection => connection.stats());
+        let round_trip = self.liveness().probed_round_trip().unwrap_or(own.round_trip);
+        ConnectionStats { round_trip, ..own }
     }
 
     fn round_trip(&self) -> Duration {
-        dispatch!(&self.0, connection => connection.round_trip())
+        let own = || dispatch!(&self.0, connection => connection.round_trip());
+        self.liveness().probed_round_trip().unwrap_or_else(own)
+    }
+
+    #[inline]
+    fn liveness(&self) -> &Arc<Liveness> {
+        dispatch!(&self.0, connection => &connection.liveness)
+    }
+
+    /// Whether the peer has replied within the last second, or is known not to. That is false only
+    /// for the first call to a peer that has had none for a while.
+    #[inline]
+    pub fn is_confirmed(&self) -> bool {
+        self.liveness().is_confirmed()
+    }
+
+    /// Pings the peer, and returns whether it has replied within `response_timeout`.
+    pub async fn confirm(&self) -> bool {
+        self.ping();
+        starvation::timeout(self.response_timeout(), self.liveness().confirmed()).await.is_ok()
     }
 
     /// How long to wait for the response to an open header before trying another gateway.
@@ -227,8 +252,11 @@ impl TunnelConnection {
             sleep(half).await;
             let received = self.stats().replies;
             self.ping();
+            let pinged_at = Instant::now();
             sleep(half).await;
-            if self.stats().replies == received || Instant::now() >= deadline {
+            // If this process was kept waiting, the ping or its reply may still be in a queue here.
+            let was_paused = pinged_at.elapsed() >= 2 * half;
+            if (self.stats().replies == received && !was_paused) || Instant::now() >= deadline {
                 return;
             }
         }
@@ -246,13 +274,15 @@ impl TunnelConnection {
     /// Makes a peer that can be reached send a reply. An unresponsive one is being probed anyway.
     pub fn ping(&self) {
         if !self.is_unresponsive() {
+            self.liveness().wake(Duration::ZERO);
             dispatch!(&self.0, connection => connection.ping());
         }
     }
 
-    /// How long either direction has delivered nothing, in steps of `TUNNEL_TICK`.
+    /// How long either direction has delivered nothing, in steps of `TUNNEL_TICK`. A resting
+    /// connection has none: it wakes when any connection to its peer misses a reply.
     pub fn idle_time(&self) -> Duration {
-        dispatch!(&self.0, connection => connection.idle_time())
+        self.liveness().idle_time()
     }
 
     /// How long it takes at least until the connection is unresponsive; `None` if it is.
@@ -264,6 +294,7 @@ impl TunnelConnection {
     /// Resolves when the connection is unresponsive for longer than its round trip explains.
     pub async fn stalled(&self) {
         while !self.is_stalled() {
+            self.liveness().overdue().await;
             sleep(self.time_until_unresponsive().unwrap_or(limits::TUNNEL_TICK)).await;
         }
     }

@@ -146,6 +146,8 @@ pub(crate) const PEER_CONNECTIONS_MAX: usize = 32;
 pub(crate) const PEER_CONNECTIONS_WITH_OLD_MAX: usize = 1_024;
 /// Messages that wait for one connection's control stream.
 pub(crate) const PEER_OUTBOX_MAX: usize = 16;
+/// How often a peer of format 9 needs the health summary. It forgets one after five seconds.
+pub(crate) const SUMMARY_REPEAT_INTERVAL: Duration = Duration::from_secs(1);
 /// Bytes of one message between gateways: a summary of 10,000 services of 100 bytes.
 pub(crate) const PEER_MESSAGE_BYTES_MAX: usize = 2 * 1024 * 1024;
 /// After a peer gateway is added or lost, flows with no other target wait this long for a
@@ -160,8 +162,10 @@ pub(crate) const DIAL_DELAY_MAX: Duration = Duration::from_secs(2);
 pub(crate) const RELAY_DELAY: Duration = Duration::from_millis(500);
 /// Connections that one worker relays for other clusters, leaving room for its own calls.
 pub(crate) const RELAYED_CONNECTIONS_MAX: usize = 4_096;
-/// How often a worker looks for a way to the peers that it has not dialled.
+/// How often a worker looks for a way to the peers that it has not dialled, and for how long after
+/// a change. That outlasts the backoff of a relay. Later it looks with each heartbeat.
 pub(crate) const POOL_UPKEEP_INTERVAL: Duration = Duration::from_millis(100);
+pub(crate) const POOL_UPKEEP_TIME: Duration = Duration::from_secs(3);
 /// A connection that has been idle for longer has missed a keep-alive, and is not borrowed.
 pub(crate) const BORROW_IDLE_MAX: Duration = Duration::from_millis(400);
 /// Bytes of a stream header's fields: the longest SPIFFE ID has 2,048, the rest needs 700.

@@ -6,12 +6,14 @@ use std::sync::{Arc, OnceLock};
 use rialto_gateway_io::notify::wait_until;
 
 use super::migration::Migrations;
+use crate::limits;
 
 /// Stream counts of a connection, which the pool uses to place new flows.
 #[derive(Debug, Default)]
 pub struct ConnectionLoad {
     halves: AtomicUsize,
-    halves_peak: AtomicUsize,
+    has_peaked: AtomicBool,
+    peak_reached: tokio::sync::Notify,
     blocked: AtomicUsize,
     bulk: AtomicUsize,
     /// State for migrating this connection's flows to other connections.
@@ -30,8 +32,9 @@ impl ConnectionLoad {
         self.halves.load(Ordering::Relaxed)
     }
 
-    pub fn halves_peak(&self) -> usize {
-        self.halves_peak.load(Ordering::Relaxed)
+    /// Resolves once so many halves were open at a time that their memory is worth freeing.
+    pub(crate) async fn peaked(&self) {
+        wait_until(&self.peak_reached, || self.has_peaked.load(Ordering::Relaxed)).await;
     }
 
     /// Streams whose last write blocked. Each has data queued ahead of a new flow.
@@ -69,12 +72,15 @@ impl ConnectionLoad {
         self.is_peer_standby.store(is_standby, Ordering::Relaxed);
     }
 
+    /// Whether the process at the other end is neither on standby nor replaced.
+    pub(crate) fn is_peer_serving(&self) -> bool {
+        !self.is_peer_replaced() && !self.is_peer_standby.load(Ordering::Relaxed)
+    }
+
     /// Whether it leads to or through a process that does not serve as its gateway, so that new
     /// flows take any other connection.
     pub fn is_last_resort(&self) -> bool {
-        self.is_peer_replaced()
-            || self.is_peer_standby.load(Ordering::Relaxed)
-            || self.outer.get().is_some_and(|outer| outer.is_last_resort())
+        !self.is_peer_serving() || self.outer.get().is_some_and(|outer| outer.is_last_resort())
     }
 
     /// Resolves when `retire` was called.
@@ -89,8 +95,10 @@ impl ConnectionLoad {
 
     pub(crate) fn open_half(self: &Arc<Self>) -> HalfGuard {
         let halves = self.halves.fetch_add(1, Ordering::Relaxed) + 1;
-        if halves > self.halves_peak() {
-            self.halves_peak.store(halves, Ordering::Relaxed);
+        if halves == limits::TUNNEL_REPLACE_HALVES_MIN
+            && !self.has_peaked.swap(true, Ordering::Relaxed)
+        {
+            self.peak_reached.notify_waiters();
         }
         HalfGuard { load: Arc::clone(self), blocked: false, bulk: false }
     }

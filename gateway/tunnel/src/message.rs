@@ -1,9 +1,8 @@
 //! Control messages between two gateways. Each direction of a connection has one control stream,
 //! framed as `length u32 | JSON`.
 
-use std::sync::Arc;
-
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use rialto_routing::health::HealthDelta;
 use rialto_types::format::Format;
 use rialto_types::id::InstanceId;
 use rialto_types::report::{DeadPort, HealthSummary};
@@ -28,17 +27,25 @@ pub enum PeerMessage {
         /// Changes when the gateway restarts, but not in a reload. Since format 9.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         start: Option<u64>,
+        /// Changes in a reload too. Since format 10.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        process: Option<u64>,
     },
-    /// Healthy endpoint counts for each service port in the sender's cluster. Always the full list,
-    /// so a lost connection cannot leave partial state.
+    /// What has changed in the health of the sender's cluster since the previous `Health` on this
+    /// connection. Among all connections, the highest version counts. Since format 10.
+    Health {
+        version: u64,
+        delta: HealthDelta,
+    },
+    /// The sender has missed a reply on some connection, so ping on all of them. Only the side
+    /// behind a NAT can renew their mappings. Since format 10.
+    Wake,
+    /// Format 9 has these three in place of `Health`: all summaries, the same as before on this
+    /// connection, and all ports whose endpoints fail their health checks.
     Summary {
-        services: Arc<[HealthSummary]>,
+        services: Vec<HealthSummary>,
     },
-    /// Stands for the previous `Summary` on this connection, since format 8. Only the writer and
-    /// the reader of the stream see it.
     SameSummary,
-    /// The full list of ports that must not be tried. Other unhealthy endpoints may be tried as a
-    /// last resort.
     Dead {
         ports: Vec<DeadPort>,
     },
@@ -100,39 +107,6 @@ pub(crate) async fn write_padded(
     stream.write_chunk(frame(&json)?).await.map_err(Error::Stream)
 }
 
-/// Writes the messages that follow `Hello`. A summary is due every second, lists every exported
-/// port and rarely changes, so an unchanged one is abbreviated.
-#[derive(Debug)]
-pub struct ControlWriter {
-    stream: SendStream,
-    /// The newest format that the peer can read.
-    format: Format,
-    last_summary: Option<Arc<[HealthSummary]>>,
-}
-
-impl ControlWriter {
-    pub fn new(stream: SendStream, format: Format) -> Self {
-        Self { stream, format, last_summary: None }
-    }
-
-    pub async fn write(&mut self, message: &PeerMessage) -> Result<(), Error> {
-        let PeerMessage::Summary { services } = message else {
-            return write(&mut self.stream, message).await;
-        };
-        let mut services = Arc::clone(services);
-        if self.format < Format::NINTH && services.iter().any(|it| it.utilization_percent.is_some())
-        {
-            Arc::make_mut(&mut services).iter_mut().for_each(|it| it.utilization_percent = None);
-        }
-        let is_same =
-            self.format >= Format::EIGHTH && self.last_summary.as_ref() == Some(&services);
-        let message = &PeerMessage::Summary { services: Arc::clone(&services) };
-        write(&mut self.stream, if is_same { &PeerMessage::SameSummary } else { message }).await?;
-        self.last_summary = Some(services);
-        Ok(())
-    }
-}
-
 fn encode(message: &PeerMessage) -> Result<Bytes, Error> {
     frame(&serde_json::to_vec(message).map_err(Error::Json)?)
 }
@@ -153,19 +127,18 @@ fn frame(json: &[u8]) -> Result<Bytes, Error> {
 pub struct ControlReader {
     stream: RecvStream,
     buffer: BytesMut,
-    last_summary: Arc<[HealthSummary]>,
 }
 
 impl ControlReader {
     pub fn new(stream: RecvStream) -> Self {
-        Self { stream, buffer: BytesMut::new(), last_summary: Arc::default() }
+        Self { stream, buffer: BytesMut::new() }
     }
 
     /// The next message, or `None` at the end of the stream.
     pub async fn next(&mut self) -> Result<Option<PeerMessage>, Error> {
         loop {
             if let Some(message) = decode(&mut self.buffer)? {
-                return Ok(Some(self.expand(message)));
+                return Ok(Some(message));
             }
             match self.stream.read_chunk().await.map_err(Error::Stream)? {
                 Some(chunk) => self.buffer.extend_from_slice(&chunk),
@@ -173,16 +146,6 @@ impl ControlReader {
                 None => return Err(Error::Truncated),
             }
         }
-    }
-
-    fn expand(&mut self, message: PeerMessage) -> PeerMessage {
-        if message == PeerMessage::SameSummary {
-            return PeerMessage::Summary { services: Arc::clone(&self.last_summary) };
-        }
-        if let PeerMessage::Summary { services } = &message {
-            self.last_summary = Arc::clone(services);
-        }
-        message
     }
 }
 

@@ -10,8 +10,11 @@
 //! A worker that cannot dial a peer uses the connections that the peer has opened to any worker
 //! (`sharing`). If there is none, it connects through a third cluster (`relay`).
 //!
-//! Each worker has its own pool. A new flow uses the connection with the fewest bulk transfers,
-//! then the fewest blocked streams, then the fewest streams. It stays there unless it becomes bulk.
+//! Each worker has its own pool. The workers share what they know about a peer: whether it responds
+//! (`crate::liveness`), and its cluster's health (`reports`).
+//!
+//! A new flow uses the connection with the fewest bulk transfers, then the fewest blocked streams,
+//! then the fewest streams. It stays there unless it becomes bulk.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,15 +28,15 @@ use rialto_gateway_io::clock;
 use rialto_types::api::ExplainStep;
 use rialto_types::format::Format;
 use rialto_types::id::{ClusterName, InstanceId};
-use rialto_types::report::{DeadPort, HealthSummary};
 use rialto_types::resource::cluster::GatewayAddress;
 use rialto_types::traffic::{TransportChoice, transport_text};
 use rialto_wire::reload::{self, Phase};
+use rialto_wire::ticks::tick;
 use rustls::pki_types::CertificateDer;
 use tokio::sync::futures::Notified;
 use tokio::sync::{Notify, Semaphore, mpsc, watch};
 use tokio::task::{AbortHandle, JoinSet};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 
 use super::header::OpenHeader;
 use super::message::PeerMessage;
@@ -51,6 +54,8 @@ mod peer;
 mod preference;
 mod rebalance;
 mod relay;
+mod reports;
+mod shared_peer;
 mod sharing;
 mod shutdown;
 mod slot;
@@ -58,6 +63,7 @@ mod transport_checks;
 
 use peer::{ConnectionOrigin, PeerConnection, PeerState};
 use relay::RelaySchedule;
+use shared_peer::SharedPeers;
 use slot::DialSlot;
 
 pub use event::{Error, IdentityError, OpenError, PoolEvent};
@@ -109,9 +115,9 @@ struct TunnelPoolInner {
     authenticate: Box<Authenticate>,
     on_event: Box<dyn Fn(PoolEvent)>,
     peers: RefCell<BTreeMap<PeerId, PeerState>>,
-    /// The newest summary, for connections that come up later.
-    summary: RefCell<Arc<[HealthSummary]>>,
-    dead_ports: RefCell<Vec<DeadPort>>,
+    shared: SharedPeers,
+    /// Notified when one of this worker's connections is added or ends a rest.
+    connection_woke: Arc<Notify>,
     draining: Cell<bool>,
     /// The last message about a stop or a reload, which each new connection is sent too.
     notice: RefCell<Option<PeerMessage>>,
@@ -119,7 +125,7 @@ struct TunnelPoolInner {
     is_closing: Cell<bool>,
     /// Set if any peer may be suspect. While it is clear, flows skip the check.
     has_suspects: Cell<bool>,
-    /// Notified when a connection opens, closes or fails to dial, or a health summary arrives.
+    /// Notified when a connection opens, closes or fails to dial, or a health report arrives.
     changed: Notify,
     handshakes: Semaphore,
     /// A random ID by which peers tell which connections end at this worker.
@@ -180,8 +186,8 @@ impl TunnelPool {
                 authenticate,
                 on_event,
                 peers: RefCell::default(),
-                summary: RefCell::default(),
-                dead_ports: RefCell::default(),
+                shared: siblings.as_ref().map(|it| it.peers.clone()).unwrap_or_default(),
+                connection_woke: Arc::default(),
                 draining: Cell::new(false),
                 notice: RefCell::new(
                     (reload::phase() == Phase::Starting).then_some(PeerMessage::Standby),
@@ -215,6 +221,7 @@ impl TunnelPool {
         // Without siblings, nothing is ever offered.
         let offered = siblings.clone().unwrap_or_default();
         let mut offers = offered.subscribe();
+        let mut changed_at = Instant::now();
         loop {
             siblings.iter().for_each(|siblings| self.update_borrowed(siblings));
             let has_relays = !relays.borrow().is_empty();
@@ -223,10 +230,14 @@ impl TunnelPool {
             }
             let is_incomplete = (has_relays || siblings.is_some())
                 && peers.borrow().values().any(|it| it.address.is_some() && !it.has_dialled());
+            let interval = match changed_at.elapsed() < limits::POOL_UPKEEP_TIME {
+                true => limits::POOL_UPKEEP_INTERVAL,
+                false => limits::HEARTBEAT_INTERVAL,
+            };
             tokio::select! {
-                () = upkeep_due.notified() => {}
-                _ = offers.changed() => {}
-                () = sleep(limits::POOL_UPKEEP_INTERVAL), if is_incomplete => {}
+                () = upkeep_due.notified() => changed_at = Instant::now(),
+                _ = offers.changed() => changed_at = Instant::now(),
+                () = tick(interval), if is_incomplete => {}
             }
         }
     }
@@ -240,9 +251,12 @@ impl TunnelPool {
         &self.inner.endpoint
     }
 
-    fn new_peer(&self) -> PeerState {
+    fn new_peer(&self, id: &PeerId) -> PeerState {
         let has_quic = self.endpoint().supports(TransportKind::Quic);
-        PeerState::new(if has_quic { TransportKind::Quic } else { TransportKind::Tcp })
+        let transport = if has_quic { TransportKind::Quic } else { TransportKind::Tcp };
+        let shared = self.inner.shared.get(id);
+        let follower = self.clone().follow_reports(id.clone(), shared.reports.subscribe());
+        PeerState::new(transport, shared, self.spawn(follower))
     }
 
     /// Dials new peers, and retires the dialled connections of peers that were removed or moved.
@@ -262,7 +276,7 @@ impl TunnelPool {
             }
         }
         for (id, address) in wanted {
-            let peer = peers.entry(id.clone()).or_insert_with(|| self.new_peer());
+            let peer = peers.entry(id.clone()).or_insert_with(|| self.new_peer(id));
             if peer.address.is_none() {
                 peer.address = Some(address.clone());
                 peer.dial_deadline = Some(Instant::now() + limits::DIAL_WAIT_MAX);
@@ -378,11 +392,16 @@ impl TunnelPool {
         listed.filter(|(_, peer)| is_unreachable(peer)).map(|(id, _)| id.clone()).collect()
     }
 
-    /// The statistics of the peer's connection that has received something most recently.
-    pub fn stats(&self, peer: &PeerId) -> Option<ConnectionStats> {
+    /// Each peer that has a connection or is dialled.
+    pub fn peers(&self) -> Vec<PeerId> {
+        self.inner.peers.borrow().keys().cloned().collect()
+    }
+
+    /// The idle time and statistics of the peer's connection that has received something last.
+    pub fn stats(&self, peer: &PeerId) -> Option<(Duration, ConnectionStats)> {
         let peers = self.inner.peers.borrow();
         let connections = peers.get(peer)?.connections.iter().map(|entry| &entry.connection);
-        connections.min_by_key(|it| it.idle_time()).map(TunnelConnection::stats)
+        connections.min_by_key(|it| it.idle_time()).map(|it| (it.idle_time(), it.stats()))
     }
 
     /// Opens a stream to a gateway. Write its header immediately.
@@ -432,20 +451,6 @@ impl TunnelPool {
             for entry in &mut peer.connections {
                 entry.replies_at_timeout = Some(entry.connection.stats().replies);
                 entry.connection.ping();
-            }
-        }
-    }
-
-    /// Sends this cluster's service health to every peer, now and on each new connection.
-    pub fn publish_summary(&self, services: Vec<HealthSummary>, dead: Vec<DeadPort>) {
-        self.inner.summary.replace(services.into());
-        let still_none_dead = dead.is_empty() && self.inner.dead_ports.borrow().is_empty();
-        self.inner.dead_ports.replace(dead);
-        let peers = self.inner.peers.borrow();
-        for entry in peers.values().flat_map(|peer| &peer.connections) {
-            entry.send(self.summary_message());
-            if !still_none_dead {
-                entry.send(self.dead_message());
             }
         }
     }
@@ -516,14 +521,6 @@ impl TunnelPool {
             let named = steps.iter_mut().filter(|step| step.text.starts_with(&prefix));
             named.for_each(|step| step.text.push_str(&format!(", by {transport}")));
         }
-    }
-
-    fn summary_message(&self) -> PeerMessage {
-        PeerMessage::Summary { services: self.inner.summary.borrow().clone() }
-    }
-
-    fn dead_message(&self) -> PeerMessage {
-        PeerMessage::Dead { ports: self.inner.dead_ports.borrow().clone() }
     }
 
     fn emit(&self, event: PoolEvent) {

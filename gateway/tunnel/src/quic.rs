@@ -17,6 +17,7 @@ use super::{
     SendStream,
 };
 use crate::limits;
+use crate::liveness::Liveness;
 
 mod batching;
 mod congestion;
@@ -69,6 +70,7 @@ pub struct QuicConnection {
     shared: ConnectionGuard,
     pub(crate) peer_certificates: Vec<CertificateDer<'static>>,
     pub load: Arc<ConnectionLoad>,
+    pub(crate) liveness: Arc<Liveness>,
 }
 
 impl QuicConnection {
@@ -80,7 +82,8 @@ impl QuicConnection {
             .unwrap_or_default();
         let id = ConnectionId::next();
         let load = Arc::default();
-        let connection = Arc::new(Self { id, shared, peer_certificates, load });
+        let liveness = Arc::clone(&shared.lock().monitor.liveness);
+        let connection = Arc::new(Self { id, shared, peer_certificates, load, liveness });
         super::TunnelConnection(ByTransport::Quic(connection))
     }
 
@@ -138,17 +141,13 @@ impl QuicConnection {
         self.shared.lock().lost().is_some()
     }
 
-    pub fn idle_time(&self) -> Duration {
-        self.shared.lock().keep_alive.idle_time()
-    }
-
     /// The RTT alone, which is cheaper than `stats`. Every flow needs it.
     pub fn round_trip(&self) -> Duration {
         self.shared.lock().connection.rtt()
     }
 
     pub fn ping(&self) {
-        self.shared.ping(&mut self.shared.lock());
+        self.shared.ping();
     }
 
     pub fn stats(&self) -> ConnectionStats {

@@ -8,7 +8,6 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard};
@@ -22,6 +21,7 @@ use super::{
     SendStream,
 };
 use crate::limits;
+use crate::liveness::Liveness;
 
 mod driver;
 mod endpoint;
@@ -49,6 +49,7 @@ pub struct TlsConnection {
     pub(crate) peer_certificates: Vec<CertificateDer<'static>>,
     remote_address: SocketAddr,
     pub load: Arc<ConnectionLoad>,
+    pub(crate) liveness: Arc<Liveness>,
     shared: Arc<TlsShared>,
 }
 
@@ -60,7 +61,6 @@ struct TlsShared {
     changed: Notify,
     /// The reason sent to the peer in the `Close` frame.
     close_reason: Mutex<String>,
-    idle_us: AtomicU64,
     tcp_stats: Mutex<TcpStats>,
     #[cfg(any(test, feature = "testing"))]
     frozen: Arc<std::sync::atomic::AtomicBool>,
@@ -81,7 +81,6 @@ impl TlsConnection {
             mux: Mutex::new(mux),
             changed: Notify::new(),
             close_reason: Mutex::default(),
-            idle_us: AtomicU64::new(0),
             tcp_stats: Mutex::new(stats),
             #[cfg(any(test, feature = "testing"))]
             frozen: Arc::clone(&context.frozen),
@@ -91,9 +90,17 @@ impl TlsConnection {
             load.outer.get_or_init(|| Arc::clone(stream.send.load()));
         }
         let driver = TlsDriver::new(socket, session, Arc::clone(&shared), context.outage_max);
+        let liveness = driver.liveness();
         context.drivers.spawn(driver.run());
         let id = ConnectionId::next();
-        Arc::new(Self { id, peer_certificates: certificates, remote_address, load, shared })
+        Arc::new(Self {
+            id,
+            peer_certificates: certificates,
+            remote_address,
+            load,
+            liveness,
+            shared,
+        })
     }
 
     fn mux(&self) -> MutexGuard<'_, Mux> {
@@ -141,10 +148,6 @@ impl TlsConnection {
 
     pub fn is_closed(&self) -> bool {
         self.mux().lost().is_some()
-    }
-
-    pub fn idle_time(&self) -> Duration {
-        Duration::from_micros(self.shared.idle_us.load(Ordering::Relaxed))
     }
 
     pub fn round_trip(&self) -> Duration {
@@ -220,11 +223,6 @@ impl TlsShared {
         self.changed.notify_waiters();
     }
 
-    fn set_idle_time(&self, idle_time: Duration) {
-        let idle_us = u64::try_from(idle_time.as_micros()).unwrap_or(u64::MAX);
-        self.idle_us.store(idle_us, Ordering::Relaxed);
-    }
-
     /// Stores the path's latest statistics, and returns them.
     fn update_stats(&self, socket: &TlsSocket) -> TcpStats {
         let mut stats = self.tcp_stats.lock();
@@ -241,7 +239,7 @@ impl TlsShared {
 
     #[cfg(any(test, feature = "testing"))]
     fn is_frozen(&self) -> bool {
-        self.frozen.load(Ordering::Relaxed)
+        self.frozen.load(std::sync::atomic::Ordering::Relaxed)
     }
 }
 

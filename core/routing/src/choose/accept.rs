@@ -47,7 +47,7 @@ pub fn is_cut_off(
         let gateways = snapshot.clusters.get(cluster).map_or(&[][..], |it| &it.gateways);
         *cluster == table.cluster
             || gateways.iter().any(|it| {
-                let state = health.gateway_state(PeerRef { cluster, gateway: &it.id }, now);
+                let state = health.gateway_state(PeerRef { cluster, gateway: &it.id });
                 matches!(state, GatewayState::Up { .. } | GatewayState::Unknown)
                     && !unreachable.iter().any(|to| to.cluster == *cluster && to.gateway == it.id)
             })

@@ -256,7 +256,7 @@ impl<'a> PickContext<'a, '_> {
         cluster: &ClusterName,
         gateway: &GatewayAddress,
     ) -> GatewayState {
-        self.health.gateway_state(PeerRef { cluster, gateway: &gateway.id }, self.now)
+        self.health.gateway_state(PeerRef { cluster, gateway: &gateway.id })
     }
 
     pub(super) fn gateway_availability(

@@ -2,13 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::limits;
 use rialto_types::id::{InstanceId, ServiceName};
 use rialto_types::report::{DeadPort, HealthSummary};
 
-use super::{HealthCounts, PathStats};
+use super::{HealthCounts, HealthReport, PathStats};
 
 impl fmt::Display for GatewayState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -27,7 +28,7 @@ pub(super) struct PeerCluster {
     summaries: BTreeMap<ServiceName, Vec<PortSummary>>,
     summaries_count: usize,
     dead: BTreeSet<DeadPort>,
-    dead_at: Option<Instant>,
+    dead_freshness: Option<Freshness>,
     /// Whether all gateways went down.
     is_lost: bool,
     /// When a gateway came back up after that.
@@ -38,9 +39,18 @@ pub(super) struct PeerCluster {
 struct PortSummary {
     port: u16,
     counts: HealthCounts,
-    at: Instant,
+    freshness: Freshness,
     /// When the port regained a usable endpoint.
     recovered_at: Option<Instant>,
+}
+
+/// How long something that a peer has reported stays true.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Freshness {
+    /// A gateway that responds has reported it, and would report a change.
+    Current,
+    /// It was last known to be true at this time, and expires.
+    AsOf(Instant),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -60,48 +70,70 @@ pub enum GatewayState {
 pub(super) struct PeerGatewayHealth {
     contact: Option<GatewayLiveness>,
     is_draining: bool,
-    /// The ports without a usable endpoint in its last summaries.
+    report: Option<Arc<HealthReport>>,
+    /// The ports without a usable endpoint in that report.
     unserved: BTreeMap<ServiceName, Vec<u16>>,
-    has_reported: bool,
 }
 
 #[derive(Debug, Clone, Copy)]
 enum GatewayLiveness {
-    Seen { at: Instant, path: PathStats },
+    Responds { rtt: Duration },
     Lost,
 }
 
+impl Freshness {
+    fn age(self, now: Instant) -> Duration {
+        match self {
+            Self::Current => Duration::ZERO,
+            Self::AsOf(at) => now.saturating_duration_since(at),
+        }
+    }
+
+    fn is_fresh(self, now: Instant) -> bool {
+        self.age(now) < limits::SUMMARY_AGE_MAX
+    }
+
+    fn expires_at(self) -> Option<Instant> {
+        match self {
+            Self::Current => None,
+            Self::AsOf(at) => Some(at + limits::SUMMARY_AGE_MAX),
+        }
+    }
+
+    fn begin_ageing(&mut self, now: Instant) {
+        if *self == Self::Current {
+            *self = Self::AsOf(now);
+        }
+    }
+}
+
+impl PathStats {
+    /// The silence after which the peer gets no more calls.
+    pub(super) fn silence_max(self) -> Duration {
+        let probes = self.pto.saturating_mul(limits::PEER_SILENCE_PTOS);
+        probes.clamp(limits::PEER_SILENCE_MIN, limits::PEER_SILENCE_MAX)
+    }
+}
+
 impl PeerGatewayHealth {
-    pub(super) fn state(&self, now: Instant) -> GatewayState {
+    pub(super) fn state(&self) -> GatewayState {
         match self.contact {
             None => GatewayState::Unknown,
             Some(GatewayLiveness::Lost) => GatewayState::Down,
-            Some(GatewayLiveness::Seen { at, path }) if at + liveness_timeout(path) <= now => {
-                GatewayState::Down
-            }
-            Some(GatewayLiveness::Seen { .. }) if self.is_draining => GatewayState::Draining,
-            Some(GatewayLiveness::Seen { path, .. }) => GatewayState::Up { rtt: path.rtt },
+            Some(GatewayLiveness::Responds { .. }) if self.is_draining => GatewayState::Draining,
+            Some(GatewayLiveness::Responds { rtt }) => GatewayState::Up { rtt },
         }
+    }
+
+    pub(super) fn responds(&self) -> bool {
+        matches!(self.contact, Some(GatewayLiveness::Responds { .. }))
     }
 
     /// Records a sign of life. Returns whether the gateway was unknown or lost before.
-    pub(super) fn mark_seen(&mut self, path: PathStats, now: Instant) -> bool {
-        let before = match self.contact {
-            Some(GatewayLiveness::Seen { at, .. }) => Some(at),
-            Some(GatewayLiveness::Lost) | None => None,
-        };
-        // Connections report one by one, each with its own last-seen time, so keep the latest.
-        let at = before.map_or(now, |before| before.max(now));
-        self.contact = Some(GatewayLiveness::Seen { at, path });
-        before.is_none()
-    }
-
-    /// Moves the last-seen time forward by the time for which this process was paused.
-    pub(super) fn discount_pause(&mut self, paused: Duration, now: Instant) {
-        if let Some(GatewayLiveness::Seen { at, .. }) = &mut self.contact {
-            // The last-seen time must not move into the future.
-            *at = (*at + paused).min(now);
-        }
+    pub(super) fn mark_seen(&mut self, path: PathStats) -> bool {
+        let is_new = !self.responds();
+        self.contact = Some(GatewayLiveness::Responds { rtt: path.rtt });
+        is_new
     }
 
     /// Marks the gateway as lost. Returns whether that is a change.
@@ -120,48 +152,67 @@ impl PeerGatewayHealth {
         self.unserved.get(service).is_some_and(|ports| ports.contains(&port))
     }
 
-    pub(super) fn set_unserved(&mut self, summaries: &[HealthSummary]) {
-        self.has_reported = true;
+    /// Returns whether the report is new.
+    pub(super) fn set_report(&mut self, report: &Arc<HealthReport>) -> bool {
+        if self.report.as_ref().is_some_and(|known| Arc::ptr_eq(known, report)) {
+            return false;
+        }
         self.unserved.clear();
-        let unserved = summaries.iter().filter(|it| it.healthy == 0);
-        for summary in unserved.take(limits::SUMMARIES_PER_PEER_MAX) {
+        for summary in report.summaries().filter(|it| it.healthy == 0) {
             self.unserved.entry(summary.service.clone()).or_default().push(summary.port);
         }
+        self.report = Some(Arc::clone(report));
+        true
     }
 
-    fn serves(&self, service: &ServiceName, port: u16, now: Instant) -> bool {
-        self.has_reported
-            && matches!(self.state(now), GatewayState::Up { .. })
-            && !self.lacks(service, port)
+    /// Its report, if it would send a newer one.
+    pub(super) fn current_report(&self) -> Option<&Arc<HealthReport>> {
+        self.report.as_ref().filter(|_| self.responds())
     }
 
-    pub(super) fn next_deadline(&self) -> Option<Instant> {
-        match self.contact {
-            Some(GatewayLiveness::Seen { at, path }) => Some(at + liveness_timeout(path)),
-            Some(GatewayLiveness::Lost) | None => None,
-        }
+    fn serves(&self, service: &ServiceName, port: u16) -> bool {
+        let summary = self.current_report().and_then(|report| report.summary(service, port));
+        !self.is_draining && summary.is_some_and(|it| it.healthy > 0)
     }
-}
-
-fn liveness_timeout(path: PathStats) -> Duration {
-    let probes = path.pto.saturating_mul(limits::PEER_SILENCE_PTOS);
-    probes.clamp(limits::PEER_SILENCE_MIN, limits::PEER_SILENCE_MAX)
 }
 
 impl PeerCluster {
+    /// Derives the cluster's health from the reports of the gateways that respond. That of
+    /// `newest` wins. Returns whether any port recovered.
+    pub(super) fn merge_reports(&mut self, newest: Option<&InstanceId>, now: Instant) -> bool {
+        let summaries = self.summaries.values_mut().flatten().map(|it| &mut it.freshness);
+        summaries.chain(&mut self.dead_freshness).for_each(|it| it.begin_ageing(now));
+        let others = self.gateways.iter().filter(|(id, _)| Some(*id) != newest).map(|(_, it)| it);
+        let gateways = others.chain(newest.and_then(|id| self.gateways.get(id)));
+        let reports: Vec<_> =
+            gateways.filter_map(PeerGatewayHealth::current_report).cloned().collect();
+        let mut any_recovered = false;
+        for report in &reports {
+            any_recovered |= self.update_summaries(report.summaries(), Freshness::Current, now);
+        }
+        if let Some(report) = reports.last() {
+            self.set_dead_ports(report.dead(), Freshness::Current);
+        }
+        any_recovered
+    }
+
     /// Stores the summaries. Returns whether any port recovered.
     ///
     /// A port stays usable while any gateway reaches its endpoints.
-    pub(super) fn update_summaries(&mut self, summaries: &[HealthSummary], now: Instant) -> bool {
+    pub(super) fn update_summaries<'a>(
+        &mut self,
+        summaries: impl IntoIterator<Item = &'a HealthSummary>,
+        freshness: Freshness,
+        now: Instant,
+    ) -> bool {
         let mut any_recovered = false;
         for summary in summaries {
             let HealthSummary { service, port, healthy, total, .. } = summary;
             let counts = HealthCounts { usable: (*healthy).min(*total), total: *total };
-            let new = PortSummary { port: *port, counts, at: now, recovered_at: None };
+            let new = PortSummary { port: *port, counts, freshness, recovered_at: None };
             let mut known = self.summaries.get_mut(service).into_iter().flatten();
             if let Some(old) = known.find(|old| old.port == *port) {
-                if counts.usable == 0
-                    && self.gateways.values().any(|it| it.serves(service, *port, now))
+                if counts.usable == 0 && self.gateways.values().any(|it| it.serves(service, *port))
                 {
                     continue;
                 }
@@ -178,9 +229,9 @@ impl PeerCluster {
     }
 
     /// Marks the cluster as lost if no gateway is up any more.
-    pub(super) fn mark_lost_if_all_down(&mut self, now: Instant) {
+    pub(super) fn mark_lost_if_all_down(&mut self) {
         let is_up =
-            |gateway: &PeerGatewayHealth| matches!(gateway.state(now), GatewayState::Up { .. });
+            |gateway: &PeerGatewayHealth| matches!(gateway.state(), GatewayState::Up { .. });
         self.is_lost |= !self.gateways.values().any(is_up);
     }
 
@@ -206,14 +257,17 @@ impl PeerCluster {
         latest.map(|at| now.saturating_duration_since(at))
     }
 
-    pub(super) fn set_dead_ports(&mut self, ports: &[DeadPort], now: Instant) {
-        self.dead = ports.iter().take(limits::SUMMARIES_PER_PEER_MAX).cloned().collect();
-        self.dead_at = Some(now);
+    pub(super) fn set_dead_ports<'a>(
+        &mut self,
+        ports: impl IntoIterator<Item = &'a DeadPort>,
+        freshness: Freshness,
+    ) {
+        self.dead = ports.into_iter().take(limits::SUMMARIES_PER_PEER_MAX).cloned().collect();
+        self.dead_freshness = Some(freshness);
     }
 
     pub(super) fn is_dead(&self, service: &ServiceName, port: u16, now: Instant) -> bool {
-        let age = self.dead_at.map(|at| now.saturating_duration_since(at));
-        age.is_some_and(|age| age < limits::SUMMARY_AGE_MAX)
+        self.dead_freshness.is_some_and(|it| it.is_fresh(now))
             && self.dead.contains(&DeadPort { service: service.clone(), port })
     }
 
@@ -224,37 +278,18 @@ impl PeerCluster {
         now: Instant,
     ) -> Option<(HealthCounts, Duration)> {
         let found = self.summaries.get(service)?.iter().find(|summary| summary.port == port)?;
-        let age = now.saturating_duration_since(found.at);
-        (age < limits::SUMMARY_AGE_MAX).then_some((found.counts, age))
-    }
-
-    /// Marks the gateways whose liveness timeout has expired as lost, and returns them.
-    pub(super) fn expire_gateways(&mut self, now: Instant) -> Vec<InstanceId> {
-        let mut expired = Vec::new();
-        for (id, gateway) in &mut self.gateways {
-            if gateway.next_deadline().is_some_and(|next| next <= now) && gateway.mark_lost() {
-                expired.push(id.clone());
-            }
-        }
-        if !expired.is_empty() {
-            self.mark_lost_if_all_down(now);
-        }
-        expired
+        found.freshness.is_fresh(now).then(|| (found.counts, found.freshness.age(now)))
     }
 
     pub(super) fn expire_summaries(&mut self, now: Instant) {
-        let is_fresh =
-            |s: &PortSummary| now.saturating_duration_since(s.at) < limits::SUMMARY_AGE_MAX;
         self.summaries.retain(|_, ports| {
-            ports.retain(is_fresh);
+            ports.retain(|it| it.freshness.is_fresh(now));
             !ports.is_empty()
         });
         self.summaries_count = self.summaries.values().map(Vec::len).sum();
     }
 
     pub(super) fn next_deadline(&self) -> Option<Instant> {
-        let gateways = self.gateways.values().filter_map(PeerGatewayHealth::next_deadline);
-        let summaries = self.summaries.values().flatten();
-        gateways.chain(summaries.map(|s| s.at + limits::SUMMARY_AGE_MAX)).min()
+        self.summaries.values().flatten().filter_map(|it| it.freshness.expires_at()).min()
     }
 }

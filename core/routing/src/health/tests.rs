@@ -1,14 +1,16 @@
+use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use proptest::prelude::*;
 use rialto_types::id::{ClusterName, InstanceId};
-use rialto_types::report::HealthSummary;
+use rialto_types::report::{DeadPort, HealthSummary};
 use rialto_types::resource::service::Transport;
 
 use crate::health::check::{ActiveHealthCheck, Config, HealthCheckEvent as CheckEvent};
 use crate::health::{
-    EndpointOutcome, EndpointRef, GatewayState, Health, HealthEvent, HealthNotice, PathStats,
-    PeerRef, shared_addresses,
+    EndpointOutcome, EndpointRef, GatewayState, Health, HealthEvent, HealthNotice, HealthReport,
+    PathStats, PeerRef, shared_addresses,
 };
 use crate::limits;
 use crate::testing::transcript;
@@ -95,41 +97,81 @@ fn an_ejection_by_another_worker_applies_here_and_counts_toward_the_next() {
 }
 
 #[test]
-fn a_local_pause_does_not_count_as_peer_silence() {
-    let mut now = World::new().now;
-    let mut health = Health::default();
-    let (cluster, gateway): (ClusterName, InstanceId) = (parse("west"), parse("west-1"));
-    let peer = PeerRef { cluster: &cluster, gateway: &gateway };
-    let rtt = Duration::from_millis(10);
-    health.observe(HealthEvent::PeerConnected { peer, path: PathStats { rtt, pto: rtt * 3 } }, now);
-    let stood = Duration::from_secs(3);
-    now += stood;
-    health.handle_pause(stood, now);
-    health.handle_timeout(now);
-    assert_eq!(health.gateway_state(peer, now), GatewayState::Up { rtt });
-    // The pause gives no extra time to a peer that has been seen since.
-    health.handle_pause(stood, now);
-    now += limits::PEER_SILENCE_MIN;
-    assert_eq!(health.gateway_state(peer, now), GatewayState::Down);
+fn a_peer_behind_a_very_long_queue_is_down_after_ten_idle_seconds() {
+    let mut world = World::from_script("peer west west-1 connected rtt=4s\nat 9s");
+    let peer = PeerRef { cluster: &parse("west"), gateway: &parse("west-1") };
+    assert_eq!(world.health.gateway_state(peer), GatewayState::Up { rtt: Duration::from_secs(4) });
+    world.run("at 10s");
+    assert_eq!(world.health.gateway_state(peer), GatewayState::Down);
 }
 
 #[test]
-fn a_peer_behind_a_very_long_queue_is_down_after_ten_idle_seconds() {
-    let now = World::new().now;
-    let mut health = Health::default();
-    let (cluster, gateway): (ClusterName, InstanceId) = (parse("west"), parse("west-1"));
-    let peer = PeerRef { cluster: &cluster, gateway: &gateway };
-    let rtt = Duration::from_secs(4);
-    health.observe(HealthEvent::PeerConnected { peer, path: PathStats { rtt, pto: rtt * 3 } }, now);
-    assert_eq!(health.gateway_state(peer, now + Duration::from_secs(9)), GatewayState::Up { rtt });
-    assert_eq!(health.gateway_state(peer, now + Duration::from_secs(10)), GatewayState::Down);
+fn a_report_holds_while_its_gateway_responds_and_then_gives_way_to_the_others() {
+    let mut world = World::from_script(
+        "peer west west-0 connected
+         peer west west-1 connected
+         summary west books/db 5432 2/2 from=west-0
+         summary west books/db 5432 0/2 from=west-1",
+    );
+    let usable = |world: &World, after_s| {
+        let now = world.now + Duration::from_secs(after_s);
+        let summary = world.health.peer_summary(&parse("west"), &parse("books/db"), 5432, now);
+        summary.map(|(counts, _)| counts.usable)
+    };
+    assert_eq!(usable(&world, 3_600), Some(2));
+    world.run("peer west west-0 lost");
+    assert_eq!(usable(&world, 3_600), Some(0));
+    world.run("peer west west-1 lost");
+    assert_eq!([usable(&world, 4), usable(&world, 5)], [Some(0), None]);
+    world.run("peer west west-0 heard");
+    assert_eq!(usable(&world, 3_600), Some(2));
+}
+
+/// The healthy endpoints of some ports of one service. A port without any is dead.
+fn report_of(ports: &BTreeMap<u16, u32>) -> HealthReport {
+    let summary = |(&port, &healthy)| HealthSummary {
+        service: parse("b/s"),
+        port,
+        healthy,
+        total: 2,
+        utilization_percent: None,
+    };
+    let dead = ports.iter().filter(|(_, healthy)| **healthy == 0);
+    let dead = dead.map(|(&port, _)| DeadPort { service: parse("b/s"), port });
+    HealthReport::new(ports.iter().map(summary).collect(), dead.collect())
+}
+
+#[test]
+fn a_delta_names_only_the_ports_that_changed() {
+    let mut ports: BTreeMap<u16, u32> = (1..1_000).map(|port| (port, port.into())).collect();
+    let earlier = report_of(&ports);
+    ports.insert(7, 0);
+    ports.remove(&8);
+    let json = serde_json::to_string(&report_of(&ports).delta_from(&earlier)).expect("JSON");
+    let expected = concat!(
+        r#"{"changed":[{"service":"b/s","port":7,"healthy":0,"total":2}],"#,
+        r#""removed":[["b/s",8]],"died":[{"service":"b/s","port":7}]}"#
+    );
+    assert_eq!(json, expected);
+}
+
+proptest! {
+    #[test]
+    fn deltas_lead_from_any_report_to_any_other(all in prop::collection::vec(prop::collection::btree_map(0..8_u16, 0..3_u32, 0..8), 0..8)) {
+        let mut received = HealthReport::default();
+        for ports in &all {
+            let report = report_of(ports);
+            received.apply(report.delta_from(&received));
+            prop_assert_eq!(&received, &report);
+        }
+    }
 }
 
 proptest! {
     /// For any sequence of events, time can always advance, and no expired deadline remains that
     /// would make the owner's loop spin.
     #[test]
-    fn no_deadline_stays_in_the_past(steps in prop::collection::vec((0..10_u32, 0..3_u8, 0..20_000_u64), 0..60)) {
+    fn no_deadline_stays_in_the_past(steps in prop::collection::vec((0..11_u32, 0..3_u8, 0..20_000_u64), 0..60)) {
         let mut now = World::new().now;
         let mut health = Health::default();
         let (transport, cluster): (_, ClusterName) = (Transport::Udp, parse("west"));
@@ -141,9 +183,10 @@ proptest! {
             let path = PathStats { rtt, pto: rtt * 3 };
             let summaries = [HealthSummary { service: parse("b/s"), port: 80, healthy: 1, total: 2, utilization_percent: None }];
             let endpoint = EndpointRef { service: &summaries[0].service, transport, address };
+            let report = &Arc::new(report_of(&BTreeMap::from([(80 + u16::from(which), what)])));
             let event = match what {
                 0 => HealthEvent::PeerConnected { peer, path },
-                1 => HealthEvent::PeerSeen { peer, path },
+                1 => HealthEvent::PeerChecked { peer, path, idle_time: rtt },
                 2 => HealthEvent::PeerLost { peer },
                 3 => HealthEvent::PeerDraining { peer },
                 4 => HealthEvent::Summaries { cluster: &cluster, summaries: &summaries },
@@ -151,6 +194,7 @@ proptest! {
                 6 => HealthEvent::Endpoint { endpoint, outcome: EndpointOutcome::ServerError },
                 7 => HealthEvent::Endpoint { endpoint, outcome: EndpointOutcome::ConnectFailure },
                 8 => HealthEvent::EjectedElsewhere { endpoint, duration: 2 * rtt },
+                9 => HealthEvent::PeerReport { peer, report },
                 _ => HealthEvent::Endpoint { endpoint, outcome: EndpointOutcome::Reset },
             };
             health.observe(event, now);

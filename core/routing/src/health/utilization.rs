@@ -38,10 +38,10 @@ impl Utilizations {
     }
 
     /// A gateway that has had no requests reports nothing, which must not erase another's report.
-    pub(super) fn handle_summaries(
+    pub(super) fn handle_summaries<'a>(
         &mut self,
         cluster: &ClusterName,
-        summaries: &[HealthSummary],
+        summaries: impl IntoIterator<Item = &'a HealthSummary>,
         now: Instant,
     ) {
         for summary in summaries {
@@ -69,8 +69,20 @@ impl ClusterUtilization {
 }
 
 impl Health {
+    /// Whether any service is balanced by utilization, as of the last `handle_utilization`.
+    pub fn has_spillover(&self) -> bool {
+        !self.utilizations.0.is_empty()
+    }
+
     /// Reads the local endpoints' reports, and adjusts spillover. Call it once a second.
     pub fn handle_utilization(&mut self, snapshot: &Snapshot, table: &LocalTable, now: Instant) {
+        if self.has_spillover() {
+            for (cluster, peer) in &self.peers {
+                for report in peer.gateways.values().filter_map(|it| it.current_report()) {
+                    self.utilizations.handle_summaries(cluster, report.summaries(), now);
+                }
+            }
+        }
         let before = std::mem::take(&mut self.utilizations.0);
         for (service, entry) in &snapshot.traffic {
             let Some(threshold) =

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use rialto_types::duration;
-use rialto_types::id::{ClusterName, Revision, ServiceName};
+use rialto_types::id::{ClusterName, InstanceId, Revision, ServiceName};
 use rialto_types::local::{EndpointHealth, LocalCaller, LocalEndpoint, LocalTable};
 use rialto_types::report::{DeadPort, HealthSummary};
 use rialto_types::resource::cluster::{EgressPrices, GatewayAddress, trust_domain};
@@ -27,7 +27,8 @@ use rialto_types::snapshot::{
 
 use crate::health::check::ActiveHealthCheck;
 use crate::health::{
-    EndpointOutcome, EndpointRef, GatewayZones, Health, HealthEvent, PathStats, PeerRef,
+    EndpointOutcome, EndpointRef, GatewayZones, Health, HealthEvent, HealthReport, PathStats,
+    PeerRef,
 };
 use crate::limits;
 use crate::runtime::{GatewayView, Runtime};
@@ -40,6 +41,8 @@ pub struct World {
     pub runtime: Runtime,
     check: Option<ActiveHealthCheck>,
     balance: balance::BalanceState,
+    /// When each peer gateway was last heard. The tunnel measures that in a real gateway.
+    heard: BTreeMap<(ClusterName, InstanceId), (Instant, PathStats)>,
     start: Instant,
     pub now: Instant,
 }
@@ -65,7 +68,17 @@ impl World {
         let health = Health::default();
         let balance = balance::BalanceState::default();
         let runtime = Runtime::default();
-        Self { snapshot, table, health, runtime, check: None, balance, start, now: start }
+        Self {
+            snapshot,
+            table,
+            health,
+            runtime,
+            check: None,
+            balance,
+            heard: BTreeMap::new(),
+            start,
+            now: start,
+        }
     }
 
     /// Builds a world by running `lines`.
@@ -80,7 +93,12 @@ impl World {
     /// Runs one command and returns its output.
     pub fn run(&mut self, line: &str) -> String {
         let mut words = Words::new(line);
-        match words.next() {
+        let command = words.next();
+        // `peer … heard` right after `at` means that the peer was heard all the time.
+        if !matches!(command, "at" | "peer") {
+            self.check_peers();
+        }
+        match command {
             "own" => self.local_cluster(&mut words),
             "cluster" => self.cluster(&mut words),
             "service" => self.service(&mut words),
@@ -188,7 +206,7 @@ impl World {
             name,
             egress_prices: EgressPrices(prices.collect()),
         }));
-        self.health.handle_snapshot(&self.snapshot);
+        self.health.handle_snapshot(&self.snapshot, self.now);
     }
 
     /// `service NS/NAME ports=[NAME:]PORT/PROTOCOL,... clusters=NAME[:PORT+PORT],... [vips=IP,...]
@@ -413,11 +431,12 @@ impl World {
             total: parse(total),
             utilization_percent: words.option("used").map(parse),
         };
-        let (summaries, gateway) = (&[summary], words.option("from").map(parse));
+        let report = &Arc::new(HealthReport::new(vec![summary.clone()], Vec::new()));
+        let summaries = &[summary];
+        let gateway = words.option("from").map(parse);
         let event = match &gateway {
             Some(gateway) => {
-                let peer = PeerRef { cluster: &cluster, gateway };
-                HealthEvent::GatewaySummaries { peer, summaries }
+                HealthEvent::PeerReport { peer: PeerRef { cluster: &cluster, gateway }, report }
             }
             None => HealthEvent::Summaries { cluster: &cluster, summaries },
         };
@@ -445,12 +464,26 @@ impl World {
         let path = PathStats { rtt, pto };
         let event = match what {
             "connected" => HealthEvent::PeerConnected { peer, path },
-            "heard" => HealthEvent::PeerSeen { peer, path },
+            "heard" => HealthEvent::PeerChecked { peer, path, idle_time: Duration::ZERO },
             "lost" => HealthEvent::PeerLost { peer },
             "draining" => HealthEvent::PeerDraining { peer },
             other => panic!("`{other}` is no event of a peer"),
         };
         self.health.observe(event, self.now);
+        if what == "lost" {
+            self.heard.remove(&(cluster, gateway));
+        } else if what != "draining" {
+            self.heard.insert((cluster, gateway), (self.now, path));
+        }
+    }
+
+    /// Reports how long ago each peer gateway was heard.
+    fn check_peers(&mut self) {
+        for ((cluster, gateway), &(at, path)) in &self.heard {
+            let peer = PeerRef { cluster, gateway };
+            let idle_time = self.now - at;
+            self.health.observe(HealthEvent::PeerChecked { peer, path, idle_time }, self.now);
+        }
     }
 
     /// `outcome ADDRESS ok|5xx|refused|reset [times=N] [took=T] [udp] [of=SERVICE]`; by default

@@ -1,4 +1,5 @@
 use super::*;
+use crate::limits;
 
 #[test]
 fn identities_count_only_for_the_grace_after_a_confirmation() {

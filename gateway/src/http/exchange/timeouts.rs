@@ -131,8 +131,11 @@ impl Watchdog<'_, '_> {
             }
             let received = (timeout.replies)();
             (timeout.ping)();
+            let pinged_at = self.now;
             self.wait(timeout.time_max / 2).await?;
-            if (timeout.replies)() == received || self.now >= latest {
+            // If this process was kept waiting, the ping or its reply may still be in a queue here.
+            let was_paused = self.now - pinged_at >= timeout.time_max;
+            if ((timeout.replies)() == received && !was_paused) || self.now >= latest {
                 return Ok(());
             }
         }

@@ -214,6 +214,10 @@ impl Http2Pool {
         Ok(slot)
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.open.borrow().is_empty()
+    }
+
     /// Closes idle connections, and those whose host has acknowledged nothing for `ack_timeout`.
     pub(crate) fn close_expired(&self, ack_timeout: Duration) {
         self.dialing.borrow_mut().retain(|_, dial| !dial.is_closed());

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use rialto_gateway_http::error::CodecError;
 use rialto_gateway_io::clock;
 use rialto_gateway_io::prefetch::rarely;
+use rialto_gateway_tunnel::TunnelConnection;
 use rialto_gateway_tunnel::header::{NextRequestHeader, StreamMode, StreamRefusal};
 use rialto_gateway_tunnel::pool::OpenedStream;
 use rialto_routing::authorize::requirements::AuthorizerRef;
@@ -18,7 +19,7 @@ use rialto_routing::failure::refusal::{RefusalCode, Rejection};
 use rialto_routing::failure::retry::AttemptFailure;
 use rialto_types::error::Code;
 use rialto_types::format::Format;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 use super::{
     ClientInfo, FilteredAttempt, Outcome, Request, SidePurpose, ask_for_policy, has_filters,
@@ -209,6 +210,9 @@ impl<R: ChunkSource, W: ChunkSink> OutboundRequest<'_, '_, '_, '_, R, W> {
                     (opened.map_err(|_| ExchangeError::NotSent)?, Instant::now(), Bytes::new())
                 }
             };
+        if !connection.is_confirmed() && !retry.retries.may_abandon_gateway() {
+            rarely(|| confirm_peer(attempt, &connection, deadline)).await?;
+        }
         let accept_timeout = AcceptTimeout {
             time_max: connection.response_timeout(),
             replies: &|| connection.stats().replies,
@@ -356,6 +360,18 @@ impl<R: ChunkSource, W: ChunkSink> OutboundRequest<'_, '_, '_, '_, R, W> {
         flow.timing.discard_response();
         Err(AttemptError { can_replay: self.io.request.can_replay(), ..failed })
     }
+}
+
+async fn confirm_peer(
+    attempt: &PeerAttempt<'_>,
+    connection: &TunnelConnection,
+    deadline: Option<Instant>,
+) -> Result<(), ExchangeError> {
+    let is_confirmed = match deadline {
+        Some(deadline) => timeout_at(deadline, attempt.confirm_peer(connection)).await,
+        None => Ok(attempt.confirm_peer(connection).await),
+    };
+    is_confirmed.map_err(|_| ExchangeError::TimedOut)?.then_some(()).ok_or(ExchangeError::NotSent)
 }
 
 /// Rounds up, so that the destination gateway never times out before the source gateway.

@@ -11,10 +11,20 @@ fn stats_of_two_workers_are_aggregated_as_one_gateway() {
     };
     let shares = WorkerStatsMap::default();
     shares.update(0, |share| {
-        *share = WorkerStats { listeners: 3, access_log_dropped: 1, peers: peer(4, 20, 5) };
+        *share = WorkerStats {
+            listeners: 3,
+            access_log_dropped: 1,
+            peers: peer(4, 20, 5),
+            idle_links: None,
+        };
     });
     shares.update(1, |share| {
-        *share = WorkerStats { listeners: 2, access_log_dropped: 10, peers: peer(2, 10, 50) };
+        *share = WorkerStats {
+            listeners: 2,
+            access_log_dropped: 10,
+            peers: peer(2, 10, 50),
+            idle_links: None,
+        };
     });
     let mut registry = Registry::with_prefix("rialto_gateway");
     registry.register_collector(Box::new(shares));

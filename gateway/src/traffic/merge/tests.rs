@@ -1,3 +1,5 @@
+use std::iter::empty;
+
 use super::*;
 
 fn entry(service: &str, requests: u64) -> TrafficRecord {
@@ -45,7 +47,7 @@ fn merging_workers_combines_equal_entries_and_links_to_the_same_peer() {
         other: counts(30),
         links: vec![link("w1", 1, 700), link("w2", 1, 800)],
     };
-    let merged = merge(vec![first, second]);
+    let merged = merge(vec![first, second], empty());
     assert_eq!((merged.epoch, merged.end_ms, merged.span_ms), (7, 4_000, 2_000));
     assert_eq!(merged.entries, [entry("details", 2), entry("reviews", 11)]);
     assert_eq!(merged.other, counts(33));
@@ -62,7 +64,7 @@ fn entries_over_the_report_limit_are_aggregated_as_other() {
         span_ms: 1,
         ..TrafficReport::default()
     };
-    let merged = merge(vec![many(0, 1), many(limits::TRAFFIC_ENTRIES_MAX - 3, 2)]);
+    let merged = merge(vec![many(0, 1), many(limits::TRAFFIC_ENTRIES_MAX - 3, 2)], empty());
     assert_eq!(merged.entries.len(), limits::TRAFFIC_ENTRIES_MAX);
     assert!(merged.entries.iter().all(|entry| entry.counts.requests >= 2));
     assert_eq!(merged.other.requests, (limits::TRAFFIC_ENTRIES_MAX - 3) as u64);
@@ -74,5 +76,13 @@ fn calls_to_a_local_service_count_under_its_own_name() {
     let mut local = entry("reviews", 1);
     local.key.service = local.key.service.to_local();
     let report = TrafficReport { entries: vec![local, entry("reviews", 2)], ..Default::default() };
-    assert_eq!(merge(vec![report]).entries, [entry("reviews", 3)]);
+    assert_eq!(merge(vec![report], empty()).entries, [entry("reviews", 3)]);
+}
+
+#[test]
+fn an_idle_worker_adds_its_connections_but_no_packets_and_no_old_round_trip() {
+    let busy = TrafficReport { links: vec![link("w1", 2, 900)], ..TrafficReport::default() };
+    let merged = merge(vec![busy], [link("w1", 1, 700), link("w2", 1, 800)].into_iter());
+    let only_idle = LinkReport { packets_sent: 0, packets_lost: 0, ..link("w2", 1, 800) };
+    assert_eq!(merged.links, [link("w1", 3, 900), only_idle]);
 }

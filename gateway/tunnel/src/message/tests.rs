@@ -1,8 +1,6 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::TransportKind;
-use crate::tests::{connected, read_all};
 
 fn summary() -> PeerMessage {
     PeerMessage::Summary {
@@ -21,6 +19,7 @@ fn hello() -> PeerMessage {
     let place = ConnectionOwner { worker: u64::MAX, connection: ConnectionId::next() };
     PeerMessage::Hello {
         start: None,
+        process: Some(7),
         gateway: "gateway-1".parse().expect("valid"),
         format: Format::CURRENT,
         place: Some(place),
@@ -84,45 +83,5 @@ proptest! {
     #[test]
     fn random_bytes_never_panic(bytes in prop::collection::vec(any::<u8>(), 0..100)) {
         let _ = decode(&mut BytesMut::from(&bytes[..]));
-    }
-}
-
-#[tokio::test]
-async fn an_unchanged_summary_is_abbreviated_for_a_current_peer_and_expanded_by_its_reader() {
-    let empty = || PeerMessage::Summary { services: Arc::default() };
-    let sent = [summary(), summary(), PeerMessage::Retiring, summary(), empty(), summary()];
-    let mut abbreviated = sent.clone();
-    (abbreviated[1], abbreviated[3]) = (PeerMessage::SameSummary, PeerMessage::SameSummary);
-    for (format, on_wire) in [(Format::SEVENTH, &sent), (Format::EIGHTH, &abbreviated)] {
-        let (client, server) = connected(TransportKind::Tcp).await;
-        let (send, _recv) = client.open().await.expect("opens");
-        let mut writer = ControlWriter::new(send, format);
-        for message in &sent {
-            writer.write(message).await.expect("written");
-        }
-        writer.stream.finish().expect("open");
-        let (_send, mut recv) = server.accept().await.expect("accepts");
-        let bytes = read_all(&mut recv).await.expect("complete");
-        assert_eq!(bytes, on_wire.each_ref().map(|it| encode(it).expect("encodes")).concat());
-        recv.unread(bytes.into());
-        let mut reader = ControlReader::new(recv);
-        for message in &sent {
-            assert_eq!(reader.next().await.expect("valid").as_ref(), Some(message));
-        }
-    }
-}
-
-#[tokio::test]
-async fn only_a_current_peer_gets_utilization() {
-    let PeerMessage::Summary { mut services } = summary() else { panic!("a summary") };
-    Arc::make_mut(&mut services)[0].utilization_percent = Some(90);
-    let sent = PeerMessage::Summary { services };
-    for (format, expected) in [(Format::EIGHTH, summary()), (Format::NINTH, sent.clone())] {
-        let (client, server) = connected(TransportKind::Tcp).await;
-        let (send, _recv) = client.open().await.expect("opens");
-        let mut writer = ControlWriter::new(send, format);
-        writer.write(&sent).await.expect("written");
-        let (_send, recv) = server.accept().await.expect("accepts");
-        assert_eq!(ControlReader::new(recv).next().await.expect("valid"), Some(expected));
     }
 }

@@ -2,19 +2,26 @@
 //! messages.
 
 use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
 
+use rialto_transport::keep_alive::PingSchedule;
+use rialto_transport::limits::{
+    QUIC_RESTING_PING_INTERVAL, RESTING_PING_OUTAGES_MAX, TCP_RESTING_PING_INTERVAL,
+};
 use rialto_types::error::Chain;
 use rialto_types::format::Format;
-use rialto_types::report::{DeadPort, HealthSummary};
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::Instant;
 
+use super::shared_peer::SharedPeer;
 use super::sharing::PeerStatus;
 use super::slot::with_timeout;
 use super::{ConnectionOrigin, Error, PeerConnection, PeerId, PeerState, PoolEvent, TunnelPool};
 use crate::limits;
-use crate::message::{self, ConnectionOwner, ControlReader, ControlWriter, PeerMessage};
-use crate::{ConnectionLost, TransportKind, TunnelConnection, TunnelIncoming};
+use crate::liveness::{Membership, MembershipGuard, ProbePath};
+use crate::message::{self, ConnectionOwner, ControlReader, PeerMessage};
+use crate::{ConnectionLost, SendStream, TransportKind, TunnelConnection, TunnelIncoming};
 
 impl TunnelPool {
     /// Accepts connections, with a limited number of concurrent handshakes.
@@ -81,23 +88,25 @@ impl TunnelPool {
         renew: Option<Rc<Notify>>,
         relay: Option<PeerId>,
     ) -> Result<TunnelConnection, Error> {
-        let mut control = connection.open_control().await.map_err(Error::Handshake)?;
-        let place =
-            Some(ConnectionOwner { worker: self.inner.worker_id, connection: connection.id() });
-        let gateway = self.inner.gateway.clone();
-        let start = Some(self.endpoint().start_id);
-        let hello = PeerMessage::Hello { gateway, format: Format::CURRENT, place, start };
-        let is_tcp = connection.transport() == TransportKind::Tcp;
-        let bytes_min = if is_tcp { limits::TCP_HELLO_BYTES } else { 0 };
-        message::write_padded(&mut control, &hello, bytes_min).await.map_err(Error::Hello)?;
+        let control = self.send_hello(&connection).await?;
         let mut reader =
             ControlReader::new(connection.accept_control().await.map_err(Error::Handshake)?);
-        let Some(PeerMessage::Hello { format, place, start, .. }) =
+        let Some(PeerMessage::Hello { format, place, start, process, .. }) =
             reader.next().await.map_err(Error::Hello)?
         else {
             connection.close("no greeting");
             return Err(Error::NoHello);
         };
+        // A peer of format 9 expects pings and summaries on every connection, all the time.
+        let process = process.filter(|_| format >= Format::TENTH);
+        let shared = self.inner.shared.get(&peer);
+        let path = ProbePath {
+            process,
+            transport: connection.transport(),
+            relay: relay.clone(),
+            is_dialled: renew.is_some(),
+        };
+        let membership = self.join_probes(&shared, &connection, path);
         if place.is_some() {
             connection.load().migrations.enable(connection.id(), self.inner.migrations.clone());
         }
@@ -114,17 +123,13 @@ impl TunnelPool {
         let siblings = self.inner.siblings.as_ref().filter(|_| !dialled && peer.edge.is_none());
         let status = siblings.map(|siblings| siblings.offer(&peer, &pooled));
         self.send_notice(&pooled);
-        if !self.is_replaced() {
-            pooled.send(self.summary_message());
-            pooled.send(self.dead_message());
-        }
         // The relay or this gateway may have begun to stop during the handshake.
         if pooled.relay.as_ref().is_some_and(|relay| !self.is_open_relay(relay)) {
             pooled.retire();
         }
         {
             let mut peers = self.inner.peers.borrow_mut();
-            peers.entry(peer.clone()).or_insert_with(|| self.new_peer()).add(pooled);
+            peers.entry(peer.clone()).or_insert_with(|| self.new_peer(&peer)).add(pooled);
         }
         self.emit(PoolEvent::Up {
             peer: peer.clone(),
@@ -134,40 +139,107 @@ impl TunnelPool {
         });
         self.end_dial(&peer);
         self.inner.upkeep_due.notify_one();
-        let control = ControlWriter::new(control, format);
         let channels = ControlChannels { control, messages, reader, renew, status };
-        self.spawn(self.clone().serve(peer, connection.clone(), channels));
+        let served = ServedConnection { peer, connection: connection.clone(), shared, process };
+        self.spawn(self.clone().serve(served, channels, membership));
         Ok(connection)
     }
 
+    /// Opens the control stream.
+    async fn send_hello(&self, connection: &TunnelConnection) -> Result<SendStream, Error> {
+        let mut control = connection.open_control().await.map_err(Error::Handshake)?;
+        let hello = PeerMessage::Hello {
+            gateway: self.inner.gateway.clone(),
+            format: Format::CURRENT,
+            place: Some(ConnectionOwner {
+                worker: self.inner.worker_id,
+                connection: connection.id(),
+            }),
+            start: Some(self.endpoint().start_id),
+            process: Some(self.inner.shared.process_id),
+        };
+        let is_tcp = connection.transport() == TransportKind::Tcp;
+        let bytes_min = if is_tcp { limits::TCP_HELLO_BYTES } else { 0 };
+        message::write_padded(&mut control, &hello, bytes_min).await.map_err(Error::Hello)?;
+        Ok(control)
+    }
+
+    fn join_probes(
+        &self,
+        peer: &SharedPeer,
+        connection: &TunnelConnection,
+        path: ProbePath,
+    ) -> MembershipGuard {
+        let interval_max = RESTING_PING_OUTAGES_MAX * self.endpoint().outage_max;
+        let interval = match path.transport {
+            _ if !path.is_dialled => interval_max,
+            TransportKind::Quic => QUIC_RESTING_PING_INTERVAL.min(interval_max),
+            TransportKind::Tcp => TCP_RESTING_PING_INTERVAL.min(interval_max),
+        };
+        // A worker pings on all its connections in one wake-up, and each worker at another time.
+        let phase = Duration::from_secs(self.inner.worker_id % u64::from(u16::MAX));
+        let membership = Membership {
+            probes: Arc::clone(&peer.probes),
+            connection: connection.id(),
+            resting: path.process.map(|_| PingSchedule { interval, phase }),
+            path,
+            woke: Arc::clone(&self.inner.connection_woke),
+        };
+        membership.begin(connection.liveness())
+    }
+
     /// Serves the connection until it is lost, or retired and empty.
-    async fn serve(self, peer: PeerId, connection: TunnelConnection, channels: ControlChannels) {
+    async fn serve(
+        self,
+        served: ServedConnection,
+        channels: ControlChannels,
+        membership: MembershipGuard,
+    ) {
         let ControlChannels { control, messages, reader, renew, status } = channels;
+        let ServedConnection { peer, connection, shared, .. } = &served;
         if let Some(renew) = renew.as_deref().filter(|_| connection.has_oversized_window()) {
             renew.notify_one();
         }
-        let reading =
-            self.read_messages(&peer, &connection, reader, renew.as_deref(), status.as_ref());
+        let reading = self.read_messages(&served, reader, renew.as_deref(), status.as_ref());
+        let (updates, queued_updates) = mpsc::channel(1);
         let reason = tokio::select! {
             reason = connection.closed() => reason,
-            () = self.accept_streams(&peer, &connection) => connection.closed().await,
+            () = self.accept_streams(peer, connection) => connection.closed().await,
             () = reading => {
                 // The connection cannot work without control messages.
                 connection.close("control stream ended");
                 connection.closed().await
             }
-            () = write_messages(control, messages) => connection.closed().await,
-            () = recycle_after_peak(&connection, renew.as_deref()) => connection.closed().await,
-            () = retired_and_empty(&connection) => {
+            () = self.send_updates(&served, updates) => connection.closed().await,
+            () = write_messages(control, messages, queued_updates) => connection.closed().await,
+            () = recycle_after_peak(connection, renew.as_deref()) => connection.closed().await,
+            () = retired_and_empty(connection) => {
                 connection.close("retired");
                 connection.closed().await
             }
         };
+        drop(membership);
+        shared.reports.remove(connection.id());
         if let Some(siblings) = &self.inner.siblings {
-            siblings.withdraw(&peer, connection.id());
+            siblings.withdraw(peer, connection.id());
         }
-        self.remove_connection(&peer, &connection, Some(&reason));
-        self.emit(PoolEvent::Down { peer, connection: connection.id(), reason });
+        self.remove_connection(peer, connection, Some(&reason));
+        self.emit(PoolEvent::Down { peer: peer.clone(), connection: connection.id(), reason });
+    }
+
+    /// Tells the peer of changes in this cluster's health, and of missed replies.
+    async fn send_updates(&self, served: &ServedConnection, updates: mpsc::Sender<PeerMessage>) {
+        let ServedConnection { connection, shared, process, .. } = served;
+        let own_report = &self.inner.shared.own_report;
+        let Some(process) = *process else { return own_report.repeat(self, updates).await };
+        let reporter = shared.reporters.get_or_insert_with(process, Default::default);
+        let alerts = async {
+            loop {
+                connection.liveness().alerted.notified().await;
+                let Ok(()) = updates.send(PeerMessage::Wake).await else { return };
+            }
+        };
+        tokio::join!(own_report.send_changes(connection, &reporter, updates.clone()), alerts);
     }
 
     /// Without a `reason`, the connection is still open for the flows that it has.
@@ -210,8 +282,7 @@ impl TunnelPool {
 
     async fn read_messages(
         &self,
-        peer: &PeerId,
-        connection: &TunnelConnection,
+        ServedConnection { peer, connection, shared, .. }: &ServedConnection,
         mut reader: ControlReader,
         renew: Option<&Notify>,
         status: Option<&watch::Sender<PeerStatus>>,
@@ -225,12 +296,18 @@ impl TunnelPool {
                     return;
                 }
             };
-            if let Some(status) = status {
-                self.share_status(peer, &message, status);
-            }
+            let SharedPeer { reports, probes, .. } = &**shared;
             match message {
-                PeerMessage::Dead { ports } => self.handle_dead_ports(peer, ports),
-                PeerMessage::Summary { services } => self.handle_summary(peer, services.to_vec()),
+                PeerMessage::Health { version, delta } => {
+                    reports.update(connection, Some(version), |report| report.apply(delta));
+                }
+                PeerMessage::Summary { services } => {
+                    reports.update(connection, None, |report| report.set_summaries(services));
+                }
+                PeerMessage::Dead { ports } => {
+                    reports.update(connection, None, |report| report.set_dead(ports));
+                }
+                PeerMessage::Wake => probes.wake_all(),
                 PeerMessage::Retiring => {
                     connection.load().retire();
                     if let Some(renew) = renew {
@@ -243,6 +320,7 @@ impl TunnelPool {
                 }
                 PeerMessage::Replaced => {
                     connection.load().mark_peer_replaced();
+                    reports.select_newest();
                     renew
                         .filter(|_| !connection.load().is_retired())
                         .into_iter()
@@ -251,57 +329,28 @@ impl TunnelPool {
                 }
                 PeerMessage::Standby | PeerMessage::Serving => {
                     connection.load().set_peer_standby(message == PeerMessage::Standby);
+                    reports.select_newest();
                     self.inner.upkeep_due.notify_one();
                 }
                 PeerMessage::Starved => self.handle_starved(peer, connection.transport()),
-                PeerMessage::Stopping => self.handle_stopping(peer),
-                PeerMessage::Draining => self.handle_draining(peer),
+                PeerMessage::Stopping => {
+                    status.inspect(|it| it.send_modify(|status| status.is_stopping = true));
+                    self.handle_stopping(peer);
+                }
+                PeerMessage::Draining => {
+                    status.inspect(|it| it.send_modify(|status| status.is_draining = true));
+                    self.handle_draining(peer);
+                }
                 PeerMessage::Hello { .. } | PeerMessage::SameSummary | PeerMessage::Unknown => {}
             }
         }
-    }
-
-    /// Passes a report on to the workers that borrow the connection. Summaries are large, so they
-    /// are copied only if a worker is likely to need them.
-    fn share_status(
-        &self,
-        peer: &PeerId,
-        message: &PeerMessage,
-        status: &watch::Sender<PeerStatus>,
-    ) {
-        let has_dialled = self.inner.peers.borrow().get(peer).is_some_and(PeerState::has_dialled);
-        status.send_modify(|shared| match message {
-            PeerMessage::Summary { .. } if has_dialled && status.is_closed() => {
-                shared.services = Vec::new()
-            }
-            PeerMessage::Summary { services } => shared.services = services.to_vec(),
-            PeerMessage::Dead { ports } => shared.dead_ports.clone_from(ports),
-            PeerMessage::Stopping => shared.is_stopping = true,
-            PeerMessage::Draining => shared.is_draining = true,
-            PeerMessage::Hello { .. }
-            | PeerMessage::SameSummary
-            | PeerMessage::Retiring
-            | PeerMessage::Standby
-            | PeerMessage::Serving
-            | PeerMessage::Replaced
-            | PeerMessage::Starved
-            | PeerMessage::Unknown => {}
-        });
-    }
-
-    pub(super) fn handle_dead_ports(&self, peer: &PeerId, ports: Vec<DeadPort>) {
-        self.emit(PoolEvent::DeadPorts { peer: peer.clone(), ports });
-    }
-
-    pub(super) fn handle_summary(&self, peer: &PeerId, services: Vec<HealthSummary>) {
-        self.emit(PoolEvent::Summary { peer: peer.clone(), services });
-        self.inner.changed.notify_waiters();
     }
 
     pub(super) fn handle_stopping(&self, peer: &PeerId) {
         if let Some(entry) = self.inner.peers.borrow_mut().get_mut(peer) {
             entry.is_stopping = true;
         }
+        self.inner.upkeep_due.notify_one();
         self.inner.has_suspects.set(true);
     }
 
@@ -315,9 +364,17 @@ impl TunnelPool {
     }
 }
 
+struct ServedConnection {
+    peer: PeerId,
+    connection: TunnelConnection,
+    shared: Arc<SharedPeer>,
+    /// The peer's process. `None` for a peer of format 9.
+    process: Option<u64>,
+}
+
 /// Both directions of the control stream, and the signal that makes the dialling side reconnect.
 struct ControlChannels {
-    control: ControlWriter,
+    control: SendStream,
     messages: mpsc::Receiver<PeerMessage>,
     reader: ControlReader,
     renew: Option<Rc<Notify>>,
@@ -325,9 +382,19 @@ struct ControlChannels {
     status: Option<watch::Sender<PeerStatus>>,
 }
 
-async fn write_messages(mut control: ControlWriter, mut messages: mpsc::Receiver<PeerMessage>) {
-    while let Some(message) = messages.recv().await {
-        if let Err(error) = control.write(&message).await {
+async fn write_messages(
+    mut control: SendStream,
+    mut messages: mpsc::Receiver<PeerMessage>,
+    mut updates: mpsc::Receiver<PeerMessage>,
+) {
+    loop {
+        let message = tokio::select! {
+            biased;
+            message = messages.recv() => message,
+            update = updates.recv() => update,
+        };
+        let Some(message) = message else { return };
+        if let Err(error) = message::write(&mut control, &message).await {
             tracing::debug!(error = %Chain(&error), "peer message not sent");
         }
     }
@@ -338,8 +405,12 @@ async fn write_messages(mut control: ControlWriter, mut messages: mpsc::Receiver
 async fn recycle_after_peak(connection: &TunnelConnection, renew: Option<&Notify>) {
     let load = connection.load();
     if let Some(renew) = renew.filter(|_| connection.transport() == TransportKind::Quic) {
-        while load.halves() > 0 || load.halves_peak() < limits::TUNNEL_REPLACE_HALVES_MIN {
+        load.peaked().await;
+        loop {
             tokio::time::sleep(limits::TUNNEL_REPLACE_INTERVAL).await;
+            if load.halves() == 0 {
+                break;
+            }
         }
         if !load.is_retired() {
             renew.notify_one();

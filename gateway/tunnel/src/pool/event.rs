@@ -6,7 +6,6 @@ use std::time::Duration;
 use rialto_routing::choose::PeerId;
 use rialto_types::format::Format;
 use rialto_types::id::SpiffeId;
-use rialto_types::report::{DeadPort, HealthSummary};
 
 use crate::quic::DialError;
 use crate::{ConnectionId, ConnectionLost, RecvStream, SendStream, message};
@@ -50,14 +49,12 @@ pub enum PoolEvent {
         send: SendStream,
         recv: RecvStream,
     },
-    Summary {
+    /// [`super::TunnelPool::report_of`] has a new result.
+    Report {
         peer: PeerId,
-        services: Vec<HealthSummary>,
     },
-    DeadPorts {
-        peer: PeerId,
-        ports: Vec<DeadPort>,
-    },
+    /// Some connection's reply is overdue, or was at the last check. Idle times have changed.
+    Overdue,
     Draining {
         peer: PeerId,
     },

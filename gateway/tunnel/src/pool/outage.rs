@@ -4,9 +4,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rialto_transport::keep_alive::Evidence;
+use rialto_wire::ticks::tick;
 use tokio::time::Instant;
 
-use super::{PeerConnection, PeerId, PeerState, TunnelPool};
+use super::{PeerConnection, PeerId, PeerState, PoolEvent, TunnelPool};
 use crate::limits;
 
 impl TunnelPool {
@@ -21,24 +22,33 @@ impl TunnelPool {
 
     /// A connection that stops responding causes no event, but flows need another peer or a relay.
     pub(super) async fn run_idle_checks(self) {
-        loop {
-            tokio::time::sleep(limits::TUNNEL_TICK).await;
-            let mut peers = self.inner.peers.borrow_mut();
-            peers.values_mut().for_each(PeerState::update_silence);
-            if !peers.values().flat_map(|peer| &peer.connections).any(is_quiet) {
-                continue;
+        let mut alerts = self.inner.shared.alerts.subscribe();
+        while alerts.wait_for(|count| *count > 0).await.is_ok() {
+            let mut is_alert = true;
+            while is_alert {
+                tick(limits::TUNNEL_TICK).await;
+                is_alert = *alerts.borrow() > 0;
+                self.check_idle_times();
+                self.inner.upkeep_due.notify_one();
+                self.emit(PoolEvent::Overdue);
             }
-            self.inner.has_suspects.set(true);
-            self.inner.upkeep_due.notify_one();
-            let responds = |peer: &PeerState| {
-                peer.connections.iter().any(|it| it.is_direct() && !is_quiet(it))
-            };
-            let witnesses = peers.iter().filter(|(id, peer)| id.edge.is_none() && responds(peer));
-            let reachable: BTreeSet<_> = witnesses.map(|(id, _)| id.cluster.clone()).collect();
-            for (id, peer) in peers.iter_mut() {
-                // An edge often has another path than its cluster's gateways.
-                peer.close_on_evidence(id, id.edge.is_none() && reachable.contains(&id.cluster));
-            }
+        }
+    }
+
+    fn check_idle_times(&self) {
+        let mut peers = self.inner.peers.borrow_mut();
+        peers.values_mut().for_each(PeerState::update_silence);
+        if !peers.values().flat_map(|peer| &peer.connections).any(is_quiet) {
+            return;
+        }
+        self.inner.has_suspects.set(true);
+        let responds =
+            |peer: &PeerState| peer.connections.iter().any(|it| it.is_direct() && !is_quiet(it));
+        let witnesses = peers.iter().filter(|(id, peer)| id.edge.is_none() && responds(peer));
+        let reachable: BTreeSet<_> = witnesses.map(|(id, _)| id.cluster.clone()).collect();
+        for (id, peer) in peers.iter_mut() {
+            // An edge often has another path than its cluster's gateways.
+            peer.close_on_evidence(id, id.edge.is_none() && reachable.contains(&id.cluster));
         }
     }
 }

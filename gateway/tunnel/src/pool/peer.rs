@@ -1,5 +1,6 @@
 //! A worker's connections to one peer gateway, and the choice between them.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use rialto_types::format::Format;
@@ -10,6 +11,7 @@ use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
 use super::preference::TransportPreference;
+use super::shared_peer::SharedPeer;
 use super::{DialSlot, PeerId, RelaySchedule};
 use crate::limits;
 use crate::message::{ConnectionOwner, PeerMessage};
@@ -37,10 +39,23 @@ pub(super) struct PeerState {
     pub(super) was_connected: bool,
     pub(super) preference: TransportPreference,
     pub(super) relay: RelaySchedule,
+    pub(super) shared: Arc<SharedPeer>,
+    /// The task that tells this worker of the peer's reports.
+    follower: AbortHandle,
+}
+
+impl Drop for PeerState {
+    fn drop(&mut self) {
+        self.follower.abort();
+    }
 }
 
 impl PeerState {
-    pub(super) fn new(transport: TransportKind) -> Self {
+    pub(super) fn new(
+        transport: TransportKind,
+        shared: Arc<SharedPeer>,
+        follower: AbortHandle,
+    ) -> Self {
         Self {
             address: None,
             slots: Vec::new(),
@@ -55,6 +70,8 @@ impl PeerState {
             was_connected: false,
             preference: TransportPreference::new(transport),
             relay: RelaySchedule::new(),
+            shared,
+            follower,
         }
     }
 

@@ -68,6 +68,11 @@ impl TransportPreference {
         self.reason == Reason::Usual
     }
 
+    /// When `evaluate` may next change something, although the path carries no data.
+    pub(super) fn next_evaluation(&self, now: Instant) -> Option<Instant> {
+        if self.switch_votes > 0 { Some(now) } else { self.retry_at.filter(|at| now < *at) }
+    }
+
     /// The transport and the reason for it, as shown to users.
     pub(super) fn report(&self) -> TransportChoice {
         let by = match self.transport {

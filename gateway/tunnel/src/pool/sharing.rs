@@ -7,16 +7,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use rialto_types::format::Format;
-use rialto_types::report::{DeadPort, HealthSummary};
 use tokio::sync::watch;
 
+use super::shared_peer::SharedPeers;
 use super::{ConnectionOrigin, PeerConnection, PeerId, PeerState, PoolEvent, TunnelPool};
 use crate::limits;
 use crate::{ConnectionId, TunnelConnection};
 
-/// The accepted connections of all workers of a gateway. Clones share them.
+/// The accepted connections of all workers of a gateway, and their peers. Clones share them.
 #[derive(Debug, Clone, Default)]
-pub struct SharedConnections(watch::Sender<BTreeMap<PeerId, Vec<SharedConnection>>>);
+pub struct SharedConnections {
+    offers: watch::Sender<BTreeMap<PeerId, Vec<SharedConnection>>>,
+    pub(super) peers: SharedPeers,
+}
 
 #[derive(Debug)]
 struct SharedConnection {
@@ -26,21 +29,19 @@ struct SharedConnection {
     status: watch::Sender<PeerStatus>,
 }
 
-/// What the peer has last reported on a connection.
-#[derive(Debug, Clone, Default)]
+/// What the peer has last announced on a connection.
+#[derive(Debug, Clone, Copy, Default)]
 pub(super) struct PeerStatus {
-    pub(super) services: Vec<HealthSummary>,
-    pub(super) dead_ports: Vec<DeadPort>,
     pub(super) is_stopping: bool,
     pub(super) is_draining: bool,
 }
 
 impl SharedConnections {
     pub fn subscribe(&self) -> watch::Receiver<impl Sized + use<>> {
-        self.0.subscribe()
+        self.offers.subscribe()
     }
 
-    /// Returns the channel on which the owner passes on the peer's reports.
+    /// Returns the channel on which the owner passes on the peer's announcements.
     pub(super) fn offer(&self, peer: &PeerId, entry: &PeerConnection) -> watch::Sender<PeerStatus> {
         let status = watch::Sender::default();
         let shared = SharedConnection {
@@ -49,13 +50,13 @@ impl SharedConnections {
             relay: entry.relay.clone(),
             status: status.clone(),
         };
-        self.0.send_modify(|all| all.entry(peer.clone()).or_default().push(shared));
+        self.offers.send_modify(|all| all.entry(peer.clone()).or_default().push(shared));
         status
     }
 
     pub(super) fn withdraw(&self, peer: &PeerId, id: ConnectionId) {
         // Borrowers see the connection close, so they need no notification.
-        self.0.send_if_modified(|all| {
+        self.offers.send_if_modified(|all| {
             if let Some(offered) = all.get_mut(peer) {
                 offered.retain(|it| it.connection.id() != id);
                 if offered.is_empty() {
@@ -72,7 +73,7 @@ impl TunnelPool {
     pub(super) fn update_borrowed(&self, siblings: &SharedConnections) {
         let mut reachable = BTreeSet::new();
         {
-            let offers = siblings.0.borrow();
+            let offers = siblings.offers.borrow();
             let mut peers = self.inner.peers.borrow_mut();
             for (id, peer) in peers.iter_mut() {
                 if peer.address.is_none() || peer.has_dialled() || self.inner.is_closing.get() {
@@ -100,7 +101,7 @@ impl TunnelPool {
         let Some(siblings) = &self.inner.siblings else { return };
         self.update_borrowed(siblings);
         let mut lent = Vec::new();
-        for (id, offers) in siblings.0.borrow().iter() {
+        for (id, offers) in siblings.offers.borrow().iter() {
             let peers = self.inner.peers.borrow();
             let is_own = |it: &&SharedConnection| {
                 peers.get(id).is_some_and(|peer| peer.has(it.connection.id()))
@@ -117,7 +118,7 @@ impl TunnelPool {
         PeerConnection::new(connection.clone(), origin, *format, relay.clone())
     }
 
-    /// Passes on the peer's reports until the connection closes or is retired.
+    /// Passes on the peer's announcements until the connection closes or is retired.
     async fn watch(
         self,
         peer: PeerId,
@@ -132,12 +133,9 @@ impl TunnelPool {
                 () = connection.load().retired() => break None,
                 Ok(()) = reports.changed() => {}
             }
-            // Every connection gets the same reports, so one of them is enough.
+            // Every connection gets the same announcements, so one of them is enough.
             if self.inner.peers.borrow().get(&peer).is_some_and(|it| it.reports_on(&connection)) {
-                let PeerStatus { services, dead_ports, is_stopping, is_draining } =
-                    reports.borrow().clone();
-                self.handle_dead_ports(&peer, dead_ports);
-                self.handle_summary(&peer, services);
+                let PeerStatus { is_stopping, is_draining } = *reports.borrow();
                 if is_stopping {
                     self.handle_stopping(&peer);
                 }
@@ -173,7 +171,7 @@ impl PeerState {
         self.connections.iter().any(|entry| entry.connection.id() == id)
     }
 
-    /// Whether this is the connection whose reports count: the newest one.
+    /// Whether this is the connection whose announcements count: the newest one.
     fn reports_on(&self, connection: &TunnelConnection) -> bool {
         let current = self.connections.iter().rfind(|entry| entry.is_current());
         current

@@ -10,9 +10,10 @@ use rand::RngExt;
 use rialto_transport::limits::LARGE_PACKET_TEST_INTERVAL;
 use rialto_types::resource::cluster::{GatewayAddress, trust_domain};
 use rialto_types::traffic::TransportReason;
+use rialto_wire::starvation::timeout;
 use tokio::sync::{Notify, oneshot};
 use tokio::task::AbortHandle;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 use super::{Error, PeerId, PeerState, PoolEvent, TunnelPool};
 use crate::limits;
@@ -27,6 +28,10 @@ pub(super) struct DialSlot {
 }
 
 impl DialSlot {
+    pub(super) fn has_transport(&self, wanted: TransportKind) -> bool {
+        self.signals.transport.get() == Some(wanted)
+    }
+
     pub(super) fn switch_to(&self, wanted: TransportKind) {
         if self.signals.transport.get().is_some_and(|transport| transport != wanted) {
             self.signals.switch.notify_one();
@@ -226,12 +231,10 @@ impl TunnelPool {
         if !self.endpoint().supports(other) {
             return primary.await;
         }
-        let has_failed = tokio::select! {
-            dialled = &mut primary => match dialled {
-                Ok(connection) => return Ok(self.record_connected(target, first, connection)),
-                Err(reason) => Some(reason),
-            },
-            () = sleep(limits::TRANSPORT_HEAD_START) => None,
+        let has_failed = match timeout(limits::TRANSPORT_HEAD_START, &mut primary).await {
+            Ok(Ok(connection)) => return Ok(self.record_connected(target, first, connection)),
+            Ok(Err(reason)) => Some(reason),
+            Err(_) => None,
         };
         let fallback = pin!(self.dial_with(other, target));
         let connection = match has_failed {

@@ -1,5 +1,7 @@
 use bytes::Bytes;
 use rialto_gateway_io::testing::{until, until_async};
+use rialto_routing::health::{HealthDelta, HealthReport};
+use rialto_types::report::HealthSummary;
 use tokio::sync::mpsc::{Receiver, channel};
 use tokio::task::LocalSet;
 
@@ -9,6 +11,7 @@ use crate::header::{self, FirstHeader, OpenHeader, OpenResponse, StreamMode};
 use crate::tests::{Authority, endpoint};
 use crate::{ByTransport, TransportMode, TunnelEndpoint, TunnelOptions, TunnelVersion};
 
+mod idle;
 mod outbound_only;
 mod unresponsive;
 
@@ -105,6 +108,12 @@ impl Gateway {
         }
     }
 
+    async fn receives(&mut self, from: &PeerId, expected: &HealthReport) {
+        while self.pool.report_of(from).as_deref() != Some(expected) {
+            self.until(|event| matches!(event, PoolEvent::Report { .. }).then_some(())).await;
+        }
+    }
+
     async fn up(&mut self, count: usize) {
         for _ in 0..count {
             self.until(|event| matches!(event, PoolEvent::Up { .. }).then_some(())).await;
@@ -132,9 +141,16 @@ fn stream(event: PoolEvent) -> Option<(PeerId, SendStream, RecvStream)> {
     Some((peer, send, recv))
 }
 
-fn summary(event: PoolEvent) -> Option<(PeerId, Vec<HealthSummary>)> {
-    let PoolEvent::Summary { peer, services } = event else { return None };
-    Some((peer, services))
+/// A report with these numbers of healthy endpoints for the ports of one service.
+fn report(healthy: &[u32]) -> HealthReport {
+    let summary = |(port, &healthy)| HealthSummary {
+        service: "books/reviews".parse().expect("valid"),
+        port,
+        healthy,
+        total: 3,
+        utilization_percent: None,
+    };
+    HealthReport::new((1..).zip(healthy).map(summary).collect(), Vec::new())
 }
 
 fn refused(event: PoolEvent) -> Option<Error> {
@@ -212,31 +228,17 @@ async fn two_connections_per_peer_and_a_flow_over_them() {
 }
 
 #[tokio::test]
-async fn health_summaries_reach_current_and_future_peers() {
+async fn health_reports_reach_current_and_future_peers() {
     local(async |transport| {
         let authority = Authority::new();
         let west = Gateway::start(transport, &authority, "west", "w1");
-        let services = |healthy| {
-            vec![HealthSummary {
-                service: "books/reviews".parse().expect("valid"),
-                port: 9080,
-                healthy,
-                total: 3,
-                utilization_percent: None,
-            }]
-        };
-        west.pool.publish_summary(services(2), Vec::new());
+        west.pool.publish_report(report(&[2, 2]));
         let mut east = Gateway::start(transport, &authority, "east", "e1");
         east.dial(&west);
 
-        assert_eq!(east.until(summary).await, (west.id.clone(), services(2)));
-        west.pool.publish_summary(services(1), Vec::new());
-        loop {
-            let (_, now) = east.until(summary).await;
-            if now == services(1) {
-                break;
-            }
-        }
+        east.receives(&west.id, &report(&[2, 2])).await;
+        west.pool.publish_report(report(&[1]));
+        east.receives(&west.id, &report(&[1])).await;
     })
     .await;
 }
@@ -405,7 +407,6 @@ async fn a_peer_is_suspect_until_it_replies() {
         east.pool.mark_suspect(&west.id);
         assert_eq!(east.pool.suspects(), [west.id.clone()]);
         // An acknowledgement or a pong clears the suspicion.
-        east.pool.publish_summary(Vec::new(), Vec::new());
         until("no suspect", || east.pool.suspects().is_empty()).await;
     })
     .await;

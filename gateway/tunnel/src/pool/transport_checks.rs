@@ -4,7 +4,8 @@ use std::time::Instant;
 
 use rialto_transport::delivery::{Delivery, is_starved};
 use rialto_types::traffic::TransportReason;
-use tokio::time::{MissedTickBehavior, interval};
+use rialto_wire::ticks::tick;
+use tokio::time::timeout_at;
 
 use super::preference::PathSample;
 use super::{PeerConnection, PeerId, PeerState, TRANSPORTS, TunnelPool};
@@ -12,25 +13,43 @@ use crate::message::PeerMessage;
 use crate::{TransportKind, limits};
 
 impl TunnelPool {
+    /// Pauses while all connections rest and no decision is pending.
     pub(super) async fn run_transport_checks(self) {
-        let has_choice =
-            TRANSPORTS.into_iter().all(|transport| self.endpoint().supports(transport));
-        let mut ticks = interval(limits::TRANSPORT_CHECK_INTERVAL);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
-            let now = ticks.tick().await.into_std();
-            for (id, peer) in self.inner.peers.borrow_mut().iter_mut() {
-                let reason = self.record_delivery(id, TRANSPORTS.map(|it| peer.measure(it)));
-                if has_choice {
-                    peer.preference.avoid_udp(reason);
-                    peer.evaluate_transport(now);
-                }
-                for entry in &mut peer.connections {
-                    entry.sampled = entry.connection.stats();
-                    entry.was_stalled = entry.connection.is_stalled();
-                }
+            tick(limits::TRANSPORT_CHECK_INTERVAL).await;
+            let now = tokio::time::Instant::now().into_std();
+            let woke = self.inner.connection_woke.notified();
+            match self.check_transports(now) {
+                Some(next) if next <= now => {}
+                Some(next) => drop(timeout_at(next.into(), woke).await),
+                None => woke.await,
             }
         }
+    }
+
+    /// Returns when the next check is needed, unless a connection wakes earlier.
+    fn check_transports(&self, now: Instant) -> Option<Instant> {
+        let has_choice =
+            TRANSPORTS.into_iter().all(|transport| self.endpoint().supports(transport));
+        let mut next_check = None;
+        for (id, peer) in self.inner.peers.borrow_mut().iter_mut() {
+            let reason = self.record_delivery(id, TRANSPORTS.map(|it| peer.measure(it)));
+            if has_choice {
+                peer.preference.avoid_udp(reason);
+                peer.evaluate_transport(now);
+            }
+            for entry in &mut peer.connections {
+                entry.sampled = entry.connection.stats();
+                entry.was_stalled = entry.connection.is_stalled();
+            }
+            let is_settled = self.endpoint().paths.update(id, |path, _| path.is_settled());
+            let next = match is_settled && peer.is_at_rest() {
+                true => peer.preference.next_evaluation(now),
+                false => Some(now),
+            };
+            next_check = next_check.into_iter().chain(next).min();
+        }
+        next_check
     }
 
     /// Only the sender sees loss, but whoever dials chooses the transport.
@@ -58,6 +77,13 @@ impl PeerState {
         if index == 0 { self.preference.probe_transport() } else { self.preference.transport() }
     }
 
+    /// Whether its connections rest, and each slot has the transport that it should.
+    fn is_at_rest(&self) -> bool {
+        let mut slots = self.slots.iter().enumerate();
+        self.connections.iter().all(|it| it.is_borrowed() || it.connection.liveness().is_resting())
+            && slots.all(|(index, slot)| slot.has_transport(self.slot_transport(index)))
+    }
+
     /// Evaluates immediately if the handshake shows a short path, because flows that start now may
     /// be long-lived. A long RTT is not trusted yet; the peer may only have been busy.
     pub(super) fn evaluate_if_short(&mut self, now: Instant) {
@@ -81,10 +107,13 @@ impl PeerState {
             if is_starved {
                 entry.send(PeerMessage::Starved);
             }
+            // A resting connection has nothing in any queue, and its round trip is old.
+            let is_resting = entry.connection.liveness().is_resting();
+            let round_trip = if is_resting { stats.round_trip_min } else { stats.round_trip };
             total.add(Delivery {
                 bytes: stats.bytes_delivered.saturating_sub(before.bytes_delivered),
                 is_starved,
-                queue_delay: stats.round_trip.saturating_sub(stats.round_trip_min),
+                queue_delay: round_trip.saturating_sub(stats.round_trip_min),
             });
         }
         total

@@ -7,7 +7,7 @@
 
 use std::time::Instant;
 
-use bytes::{Buf, BufMut, Bytes, BytesMut};
+use bytes::{Buf, BufMut, BytesMut};
 use quinn_proto::crypto::rustls::HandshakeData;
 use quinn_proto::{Dir, PathStats, StreamId, VarInt};
 use rialto_transport::memory::PathRtt;
@@ -194,8 +194,8 @@ impl QuicState {
     }
 
     fn protocol_error(&mut self, reason: &'static str) {
-        self.connection.close(super::now(), CLOSE_PROTOCOL, Bytes::from_static(reason.as_bytes()));
-        self.set_lost(ConnectionLost::Transport(reason.into()));
+        let lost = ConnectionLost::Transport(reason.into());
+        self.close(CLOSE_PROTOCOL, reason.as_bytes(), lost, super::now());
     }
 }
 

@@ -22,7 +22,7 @@ use parking_lot::Mutex;
 use quinn_proto::{ConnectionHandle, DatagramEvent, EcnCodepoint, Transmit};
 use rialto_gateway_io::memory::MemoryBudget;
 use rialto_gateway_io::waker::WakerSet;
-use rialto_transport::keep_alive::{KeepAlive, KeepAliveAction, KeepAliveSample};
+use rialto_transport::keep_alive::{KeepAliveAction, KeepAliveSample};
 
 use super::batching::ReceiveBatching;
 use super::congestion::{acked_packets, allow_probe};
@@ -38,6 +38,7 @@ use super::windows::QuicWindows;
 use super::{CLOSE_IDLE, CLOSE_NORMAL, QuicOptions};
 use crate::ConnectionLost;
 use crate::limits;
+use crate::liveness::LivenessMonitor;
 
 thread_local! {
     /// Shared by a worker's sockets, since each datagram is copied out at once.
@@ -100,9 +101,8 @@ impl ConnectionTable {
         now: Instant,
     ) -> Arc<SharedConnection> {
         let windows = QuicWindows::new(&self.budget, self.send_window_bytes, stream_window);
-        let keep_alive = KeepAlive::new(self.outage_max, now);
-        let entry =
-            SharedConnection::new(connection, handle, windows, Arc::clone(queue), keep_alive);
+        let monitor = LivenessMonitor::new(self.outage_max, now);
+        let entry = SharedConnection::new(connection, handle, windows, Arc::clone(queue), monitor);
         let entry = Arc::new(entry);
         if self.connections.len() <= handle.0 {
             self.connections.resize(handle.0 + 1, None);
@@ -158,7 +158,6 @@ impl QuicDriver {
             queued: Vec::new(),
             received: Vec::new(),
             deadlines: DeadlineQueue::default(),
-            next_tick: super::now(),
             packets: Vec::new(),
             unsent: None,
             duplicates: DuplicateQueue::default(),
@@ -205,7 +204,6 @@ struct DriverState {
     /// Connections that received a datagram during the current `receive` call.
     received: Vec<ConnectionHandle>,
     deadlines: DeadlineQueue,
-    next_tick: Instant,
     packets: Vec<u8>,
     /// The transmit in `packets` for which the socket buffer had no room.
     unsent: Option<Transmit>,
@@ -237,10 +235,9 @@ impl DriverState {
             return Poll::Pending;
         }
         let next_read = self.watch_socket(is_full, context, now);
-        let tick = (!table.is_empty()).then_some(self.next_tick);
         // Duplicates wait until the socket has room.
         let duplicate = self.duplicates.next_deadline().filter(|_| !is_full);
-        let deadlines = [self.deadlines.next_deadline(), duplicate, next_read, tick];
+        let deadlines = [self.deadlines.next_deadline(), duplicate, next_read];
         if let Some(at) = deadlines.into_iter().flatten().min() {
             // Sending took time, by which the timer would be late.
             ready!(self.timer.poll(context, at, super::now()));
@@ -275,19 +272,16 @@ impl DriverState {
                 continue;
             };
             let mut state = entry.lock();
-            match state.connection.poll_timeout() {
-                Some(at) if at <= now => {
-                    state.connection.handle_timeout(now);
-                    self.queue_transmit(&mut state);
-                }
-                Some(at) => self.deadlines.schedule(handle, at),
-                None => {}
+            if state.next_tick().is_some_and(|at| at <= now) && tick_connection(&mut state, now) {
+                self.queue_transmit(&mut state);
             }
-        }
-        if now >= self.next_tick {
-            self.next_tick = now + limits::TUNNEL_TICK;
-            for entry in table.connections() {
-                tick_connection(entry, now);
+            if state.connection.poll_timeout().is_some_and(|at| at <= now) {
+                state.connection.handle_timeout(now);
+                self.queue_transmit(&mut state);
+            }
+            // A queued connection gets its deadline after it has sent.
+            if let Some(at) = state.next_deadline().filter(|_| !state.is_queued) {
+                self.deadlines.schedule(handle, at);
             }
         }
     }
@@ -325,7 +319,10 @@ impl DriverState {
             state.is_queued = false;
             let sent = self.send_connection(shared, &mut state, now);
             table.process_events(&mut state);
-            if let Some(at) = state.connection.poll_timeout() {
+            if state.monitor.watches_turns() && end_rest(&mut state, now) {
+                self.queue_transmit(&mut state);
+            }
+            if let Some(at) = state.next_deadline() {
                 self.deadlines.schedule(handle, at);
             }
             if sent == SendStatus::Full {
@@ -466,37 +463,44 @@ impl DriverState {
     }
 }
 
-/// Closes the connection if nothing was received for its idle timeout. Otherwise resizes the
-/// windows for the path and the memory budget.
-fn tick_connection(entry: &SharedConnection, now: Instant) {
-    let mut state = entry.lock();
-    if !state.is_connected() || state.lost().is_some() {
-        return;
-    }
+/// Wakes a resting connection if it has had data. Returns whether there is something to send.
+#[cold]
+fn end_rest(state: &mut QuicState, now: Instant) -> bool {
+    let (data, acknowledgements) = (state.data_frames(), acked_packets(&state.connection));
+    state.lost().is_none()
+        && state.monitor.handle_turn(data, acknowledgements)
+        && tick_connection(state, now)
+}
+
+/// Resizes the windows for the path and the memory budget, and pings. Closes the connection if
+/// nothing was received for its idle timeout. Returns whether there is something to send.
+fn tick_connection(state: &mut QuicState, now: Instant) -> bool {
     let stats = state.connection.stats();
+    let has_updates = state.resize_windows(&stats.path, now);
+    state.duplicate_policy.update(stats.path.sent_packets, stats.path.lost_packets);
     let sample = KeepAliveSample {
         round_trip: stats.path.rtt,
         received: stats.udp_rx.bytes,
         replies: state.replies(),
         acknowledgements: acked_packets(&state.connection),
+        data: state.data_frames(),
         is_retransmitting: false,
     };
-    let action = state.keep_alive.handle_tick(sample, now);
-    if action == KeepAliveAction::Close {
-        let idle_time = state.keep_alive.idle_time();
-        drop(state);
-        entry.close(CLOSE_IDLE, b"nothing received", ConnectionLost::IdleTimeout(idle_time), now);
-        return;
-    }
+    let action = state.monitor.handle_tick(sample, &mut state.windows.flow_control, now);
     state.ticks += 1;
-    if action == KeepAliveAction::Probe {
-        allow_probe(&state.connection);
+    match action {
+        KeepAliveAction::Wait if !limits::TUNNEL_RTT_PROBE_TICKS.contains(&state.ticks) => {
+            return has_updates;
+        }
+        KeepAliveAction::Wait | KeepAliveAction::Ping => state.ping(),
+        KeepAliveAction::Probe => {
+            allow_probe(&state.connection);
+            state.ping();
+        }
+        KeepAliveAction::Close => {
+            let lost = ConnectionLost::IdleTimeout(state.monitor.liveness.idle_time());
+            state.close(CLOSE_IDLE, b"nothing received", lost, now);
+        }
     }
-    if action != KeepAliveAction::Wait || limits::TUNNEL_RTT_PROBE_TICKS.contains(&state.ticks) {
-        entry.ping(&mut state);
-    }
-    state.duplicate_policy.update(stats.path.sent_packets, stats.path.lost_packets);
-    if state.resize_windows(&stats.path, now) {
-        entry.queue_transmit(&mut state);
-    }
+    true
 }

@@ -320,7 +320,6 @@ fn transport_config(options: &QuicOptions) -> TransportConfig {
         .receive_window(limits::TUNNEL_V1_CONNECTION_WINDOW_BYTES.into())
         .send_window(options.send_window_bytes)
         .max_idle_timeout(idle)
-        .keep_alive_interval(Some(limits::TUNNEL_KEEP_ALIVE))
         .initial_rtt(limits::TUNNEL_INITIAL_ROUND_TRIP)
         .mtu_discovery_config(Some(discovery))
         .datagram_receive_buffer_size(Some(limits::TUNNEL_DATAGRAMS_BYTES_MAX))

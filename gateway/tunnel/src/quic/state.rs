@@ -3,15 +3,14 @@
 use std::collections::VecDeque;
 use std::fmt;
 use std::sync::Arc;
-use std::task::{Poll, Waker};
+use std::task::{Poll, Wake, Waker};
 use std::time::Instant;
 
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
 use quinn_proto::coding::Codec;
-use quinn_proto::{ConnectionHandle, Dir, Event, StreamEvent, StreamId, VarInt};
+use quinn_proto::{ConnectionHandle, Dir, Event, FrameStats, StreamEvent, StreamId, VarInt};
 use rialto_gateway_io::waker::{WakerSet, store_waker};
-use rialto_transport::keep_alive::KeepAlive;
 use rustc_hash::FxHashMap;
 
 use super::duplicate::{DuplicatePolicy, PathState, TransmitSize};
@@ -20,6 +19,7 @@ use super::{CLOSE_NORMAL, congestion, to_connection_lost};
 use crate::ConnectionLost;
 use crate::credit::StreamCredit;
 use crate::limits;
+use crate::liveness::LivenessMonitor;
 
 /// The connections that have data to send, and the waker of the driver.
 #[derive(Debug, Default)]
@@ -49,6 +49,18 @@ impl TransmitQueue {
     }
 }
 
+/// Gives a connection a turn of the driver, without taking the connection's lock.
+struct ConnectionWaker {
+    queue: Arc<TransmitQueue>,
+    handle: ConnectionHandle,
+}
+
+impl Wake for ConnectionWaker {
+    fn wake(self: Arc<Self>) {
+        self.queue.push(self.handle);
+    }
+}
+
 /// Flows and the driver run on one thread, so these locks are contended only if another worker has
 /// borrowed the connection.
 pub(super) struct SharedConnection {
@@ -61,7 +73,7 @@ pub(super) struct QuicState {
     pub(super) handle: ConnectionHandle,
     /// Whether the connection is queued for the driver's next turn.
     pub(super) is_queued: bool,
-    pub(super) keep_alive: KeepAlive,
+    pub(super) monitor: LivenessMonitor,
     /// Ticks since the handshake.
     pub(super) ticks: u64,
     /// How many of the next transmits carry a ping.
@@ -125,13 +137,15 @@ impl SharedConnection {
         handle: ConnectionHandle,
         windows: QuicWindows,
         queue: Arc<TransmitQueue>,
-        keep_alive: KeepAlive,
+        monitor: LivenessMonitor,
     ) -> Self {
+        let waker = ConnectionWaker { queue: Arc::clone(&queue), handle };
+        monitor.liveness.set_driver(&Arc::new(waker).into());
         let state = QuicState {
             connection,
             handle,
             is_queued: true,
-            keep_alive,
+            monitor,
             ticks: 0,
             pings_due: 0,
             duplicate_policy: DuplicatePolicy::default(),
@@ -167,17 +181,16 @@ impl SharedConnection {
         }
     }
 
-    /// Sends two packets, because the peer delays the acknowledgement of one (RFC 9000, 13.2.2).
-    pub(super) fn ping(&self, state: &mut QuicState) {
-        state.pings_due = 2;
-        self.queue_transmit(state);
+    pub(super) fn ping(&self) {
+        let mut state = self.lock();
+        state.ping();
+        self.queue_transmit(&mut state);
     }
 
     pub(super) fn close(&self, code: VarInt, reason: &[u8], lost: ConnectionLost, now: Instant) {
         let mut state = self.lock();
         if state.lost.is_none() {
-            state.connection.close(now, code, Bytes::copy_from_slice(reason));
-            state.set_lost(lost);
+            state.close(code, reason, lost, now);
             self.queue_transmit(&mut state);
         }
     }
@@ -295,12 +308,41 @@ impl QuicState {
         self.lost.as_ref()
     }
 
+    /// Sends two packets, because the peer delays the acknowledgement of one (RFC 9000, 13.2.2).
+    pub(super) fn ping(&mut self) {
+        self.pings_due = 2;
+    }
+
+    pub(super) fn close(
+        &mut self,
+        code: VarInt,
+        reason: &[u8],
+        lost: ConnectionLost,
+        now: Instant,
+    ) {
+        self.connection.close(now, code, Bytes::copy_from_slice(reason));
+        self.set_lost(lost);
+    }
+
     pub(super) fn replies(&self) -> u64 {
         congestion::acked_packets(&self.connection) + self.stream_replies
     }
 
-    pub(super) fn is_connected(&self) -> bool {
-        self.is_connected
+    /// Counts the frames of streams and datagrams in either direction.
+    pub(super) fn data_frames(&self) -> u64 {
+        let stats = self.connection.stats();
+        let count = |it: FrameStats| it.stream + it.datagram + it.reset_stream + it.stop_sending;
+        count(stats.frame_tx) + count(stats.frame_rx)
+    }
+
+    /// When the driver must next look at the connection, unless something is sent or received.
+    pub(super) fn next_deadline(&mut self) -> Option<Instant> {
+        self.connection.poll_timeout().into_iter().chain(self.next_tick()).min()
+    }
+
+    /// Only an established connection has ticks.
+    pub(super) fn next_tick(&self) -> Option<Instant> {
+        (self.is_connected && self.lost.is_none()).then(|| self.monitor.next_tick())
     }
 
     /// Whether to send this transmit twice. Only those with stream data qualify; a lost
@@ -383,7 +425,7 @@ impl QuicState {
                     self.state_wakers.wake();
                 }
                 Event::ConnectionLost { reason } => {
-                    self.set_lost(to_connection_lost(&reason, self.keep_alive.idle_time()))
+                    self.set_lost(to_connection_lost(&reason, self.monitor.liveness.idle_time()))
                 }
                 Event::Stream(event) => self.handle_stream_event(&event),
                 Event::DatagramReceived => self.route_datagrams(),

@@ -4,15 +4,16 @@
 use std::cell::RefCell;
 use std::future::poll_fn;
 use std::io;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use rialto_gateway_io::socket::TcpStats;
-use rialto_transport::keep_alive::{KeepAlive, KeepAliveAction, KeepAliveSample};
+use rialto_transport::keep_alive::{KeepAliveAction, KeepAliveSample};
 use rialto_transport::limits::OUTAGE_PROBE_INTERVAL;
 use rialto_transport::send_queue::SendQueueLimit;
-use tokio::time::{Instant, Interval, MissedTickBehavior, timeout};
+use tokio::time::{Instant, Sleep, sleep, timeout};
 
 use super::TlsShared;
 use super::frame::{ControlFrame, TlsFrameDecoder};
@@ -22,6 +23,7 @@ use super::session::TlsSession;
 use super::socket::TlsSocket;
 use crate::ConnectionLost;
 use crate::limits;
+use crate::liveness::{Liveness, LivenessMonitor};
 
 thread_local! {
     /// The read buffer shared by all connections of a thread, since most of them are usually idle.
@@ -57,10 +59,10 @@ pub(super) struct TlsDriver {
     record: RecordBuilder,
     send_limit: SendQueueLimit,
     shared: Arc<TlsShared>,
-    ticks: Interval,
-    keep_alive: KeepAlive,
+    next_tick: Pin<Box<Sleep>>,
+    monitor: LivenessMonitor,
     reads: u64,
-    /// Ticks since something was last sent.
+    /// Ticks without a rest since something was last sent.
     quiet_ticks: u32,
     backoff_max: Duration,
 }
@@ -72,11 +74,9 @@ impl TlsDriver {
         shared: Arc<TlsShared>,
         outage_max: Duration,
     ) -> Self {
-        let mut ticks = tokio::time::interval(limits::TUNNEL_TICK);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         // A timer that keeps doubling expires at most as long after an outage as that has lasted.
         let factor = if socket.limit_backoff(OUTAGE_PROBE_INTERVAL) { 1 } else { 2 };
-        let keep_alive = KeepAlive::new(factor * outage_max, Instant::now().into_std());
+        let monitor = LivenessMonitor::new(factor * outage_max, Instant::now().into_std());
         let (decoder, record) = Default::default();
         Self {
             socket,
@@ -85,15 +85,21 @@ impl TlsDriver {
             record,
             send_limit: SendQueueLimit::MAX,
             shared,
-            ticks,
-            keep_alive,
+            next_tick: Box::pin(sleep(Duration::ZERO)),
+            monitor,
             reads: 0,
             quiet_ticks: 0,
             backoff_max: OUTAGE_PROBE_INTERVAL,
         }
     }
 
+    pub(super) fn liveness(&self) -> Arc<Liveness> {
+        Arc::clone(&self.monitor.liveness)
+    }
+
     pub(super) async fn run(mut self) {
+        let waker = poll_fn(|context| Poll::Ready(context.waker().clone())).await;
+        self.monitor.liveness.set_driver(&waker);
         let received_early = self.handle_early_frames();
         let lost = match received_early {
             Ok(()) => poll_fn(|context| self.poll_turn(context)).await,
@@ -121,7 +127,9 @@ impl TlsDriver {
     fn poll_turn(&mut self, context: &mut Context<'_>) -> Poll<ConnectionLost> {
         #[cfg(any(test, feature = "testing"))]
         if self.shared.is_frozen() {
-            while self.ticks.poll_tick(context).is_ready() {}
+            while self.next_tick.as_mut().poll(context).is_ready() {
+                self.next_tick.as_mut().reset(Instant::now() + limits::TUNNEL_TICK);
+            }
             return Poll::Pending;
         }
         if let Some(lost) = self.poll_ticks(context) {
@@ -135,10 +143,20 @@ impl TlsDriver {
             }
         }
         let done = self.receive(context).and_then(|()| self.send(context).map_err(DriverError::Io));
-        match done {
-            Ok(()) => Poll::Pending,
-            Err(error) => Poll::Ready(error.into_lost()),
+        if let Err(error) = done {
+            return Poll::Ready(error.into_lost());
         }
+        if self.monitor.watches_turns() && self.has_rest_ended() {
+            context.waker().wake_by_ref();
+            return self.tick().map_or(Poll::Pending, Poll::Ready);
+        }
+        Poll::Pending
+    }
+
+    #[cold]
+    fn has_rest_ended(&mut self) -> bool {
+        let mux = self.shared.mux();
+        self.monitor.handle_turn(mux.data(), mux.pongs())
     }
 
     fn receive(&mut self, context: &mut Context<'_>) -> Result<(), DriverError> {
@@ -198,37 +216,48 @@ impl TlsDriver {
         }
     }
 
-    /// Adjusts the send limit, and ends the connection when nothing is received for too long.
     fn poll_ticks(&mut self, context: &mut Context<'_>) -> Option<ConnectionLost> {
-        while let Poll::Ready(now) = self.ticks.poll_tick(context) {
-            let stats = self.shared.update_stats(&self.socket);
-            self.adjust_send_limit(&stats);
-            self.adjust_backoff(stats.round_trip);
-            // A pong may wait behind data, so the acknowledgements of the kernel count too.
-            let replies = self.shared.mux().replies() + stats.bytes_acked;
-            let sample = KeepAliveSample {
-                round_trip: stats.round_trip,
-                received: self.reads,
-                replies,
-                // The kernel acknowledges also while its window is full.
-                acknowledgements: replies,
-                is_retransmitting: stats.timeouts > 0,
-            };
-            let action = self.keep_alive.handle_tick(sample, now.into_std());
-            // A side also pings while it only receives. The sender's own pings wait behind its
-            // data, which can take seconds on a slow link, and it would hear nothing in that time.
-            self.quiet_ticks += 1;
-            let is_quiet = self.quiet_ticks * limits::TUNNEL_TICK >= limits::TUNNEL_KEEP_ALIVE;
-            let idle_time = self.keep_alive.idle_time();
-            self.shared.set_idle_time(idle_time);
-            match action {
-                KeepAliveAction::Wait if !is_quiet || idle_time >= limits::PEER_SILENCE_MIN => {}
-                KeepAliveAction::Wait | KeepAliveAction::Ping | KeepAliveAction::Probe => {
-                    self.quiet_ticks = 0;
-                    self.shared.mux().ping();
-                }
-                KeepAliveAction::Close => return Some(ConnectionLost::IdleTimeout(idle_time)),
+        while self.next_tick.as_mut().poll(context).is_ready() {
+            if let Some(lost) = self.tick() {
+                return Some(lost);
             }
+        }
+        None
+    }
+
+    /// Adjusts the send limit and pings. Ends the connection if nothing is received for too long.
+    fn tick(&mut self) -> Option<ConnectionLost> {
+        let stats = self.shared.update_stats(&self.socket);
+        self.adjust_send_limit(&stats);
+        self.adjust_backoff(stats.round_trip);
+        let mut mux = self.shared.mux();
+        // A pong may wait behind data, so the acknowledgements of the kernel count too.
+        let replies = mux.replies() + stats.bytes_acked;
+        let sample = KeepAliveSample {
+            round_trip: stats.round_trip,
+            received: self.reads,
+            replies,
+            // The kernel acknowledges also while its window is full.
+            acknowledgements: replies,
+            data: mux.data(),
+            is_retransmitting: stats.timeouts > 0,
+        };
+        let now = Instant::now().into_std();
+        let action = self.monitor.handle_tick(sample, &mut mux.flow_control, now);
+        self.next_tick.as_mut().reset(self.monitor.next_tick().into());
+        // A side also pings while it only receives. The sender's own pings wait behind its data,
+        // which can take seconds on a slow link, and it would hear nothing in that time.
+        self.quiet_ticks =
+            if self.monitor.liveness.is_resting() { 0 } else { self.quiet_ticks + 1 };
+        let is_quiet = self.quiet_ticks * limits::TUNNEL_TICK >= limits::TUNNEL_KEEP_ALIVE;
+        let idle_time = self.monitor.liveness.idle_time();
+        match action {
+            KeepAliveAction::Wait if !is_quiet || idle_time >= limits::PEER_SILENCE_MIN => {}
+            KeepAliveAction::Wait | KeepAliveAction::Ping | KeepAliveAction::Probe => {
+                self.quiet_ticks = 0;
+                mux.ping();
+            }
+            KeepAliveAction::Close => return Some(ConnectionLost::IdleTimeout(idle_time)),
         }
         None
     }

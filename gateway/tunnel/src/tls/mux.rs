@@ -57,10 +57,13 @@ pub(super) struct Mux {
     queued_bytes: usize,
     /// Encoded control frames and small writes, which are sent before any queued data.
     frames: Vec<u8>,
-    flow_control: FlowControl,
+    pub(super) flow_control: FlowControl,
     /// Only in version 1.
     shared_window: Option<TlsV1Window>,
     pings: u32,
+    is_ping_due: bool,
+    /// Counts what was sent or received, other than pings and pongs.
+    data: u64,
     /// Pongs, and the data of any flow, behind which a pong may be waiting.
     replies: u64,
     pongs: u64,
@@ -101,6 +104,8 @@ impl Mux {
             flow_control: FlowControl::new(version, budget),
             shared_window: (version == TunnelVersion::V1).then(|| TlsV1Window::new(budget)),
             pings: 0,
+            is_ping_due: false,
+            data: 0,
             replies: 0,
             pongs: 0,
             probe: RttProbe::default(),
@@ -119,6 +124,10 @@ impl Mux {
 
     pub(super) fn pongs(&self) -> u64 {
         self.pongs
+    }
+
+    pub(super) fn data(&self) -> u64 {
+        self.data
     }
 
     /// On a slow link, one record of flow data takes longer than a call waits for a reply.
@@ -387,7 +396,7 @@ impl Mux {
 
     pub(super) fn ping(&mut self) {
         self.pings = self.pings.wrapping_add(1);
-        ControlFrame::Ping { number: self.pings }.encode(&mut self.frames);
+        self.is_ping_due = true;
         self.wake_driver();
     }
 
@@ -414,10 +423,14 @@ impl Mux {
     /// Puts the next frames into an empty record; `false` if there is nothing to send.
     pub(super) fn fill_record(&mut self, record: &mut RecordBuilder) -> bool {
         record.clear();
+        self.encode_updates();
+        self.data += u64::from(!self.frames.is_empty() || !self.ready.is_empty());
+        if std::mem::take(&mut self.is_ping_due) {
+            ControlFrame::Ping { number: self.pings }.encode(&mut self.frames);
+        }
         if let Some(number) = self.pong_due.take() {
             ControlFrame::Pong { number }.encode(&mut self.frames);
         }
-        self.encode_updates();
         let taken = record.put_frames(&self.frames);
         self.frames.drain(..taken);
         while record.room() > 0
@@ -483,6 +496,11 @@ impl Mux {
     }
 
     pub(super) fn handle_frame(&mut self, part: DecodedFrame<'_>) -> Result<(), MuxError> {
+        let is_ping = matches!(
+            part,
+            DecodedFrame::Frame(ControlFrame::Ping { .. } | ControlFrame::Pong { .. })
+        );
+        self.data += u64::from(!is_ping);
         match part {
             DecodedFrame::Data(data, bytes) => return self.handle_data(data, bytes),
             DecodedFrame::Frame(ControlFrame::Reset { stream: id, code }) => {

@@ -152,7 +152,7 @@ impl Truth<'_> {
             }
             RouteTarget::Remote { cluster, gateway, .. } => {
                 let peer = PeerRef { cluster, gateway };
-                let state = self.world.health.gateway_state(peer, self.world.now);
+                let state = self.world.health.gateway_state(peer);
                 let is_fit = matches!(state, GatewayState::Up { .. } | GatewayState::Unknown);
                 assert!(is_fit, "{gateway} is {state:?}");
                 let at = CLUSTERS.iter().position(|name| *name == cluster.as_str());

@@ -283,7 +283,7 @@ impl World {
         for (cluster, entry) in &self.snapshot.clusters {
             for gateway in &entry.gateways {
                 let peer = PeerRef { cluster, gateway: &gateway.id };
-                let state = self.health.gateway_state(peer, self.now);
+                let state = self.health.gateway_state(peer);
                 writeln!(text, "{cluster} {}: {state:?}", gateway.id).expect("a String takes all");
             }
         }

@@ -75,22 +75,15 @@ async fn a_worker_borrows_the_connections_and_reports_that_another_has_accepted(
             )
         });
         let site = Gateway::start(transport, &authority, "site", "g");
-        let service = "books/reviews".parse().expect("valid");
-        let services = vec![HealthSummary {
-            service,
-            port: 80,
-            healthy: 1,
-            total: 2,
-            utilization_percent: None,
-        }];
-        site.pool.publish_summary(services.clone(), Vec::new());
+        site.pool.publish_report(report(&[1]));
         for worker in [&first, &second] {
             worker.pool.set_peers(&[site.as_outbound_only()].into());
         }
         site.dial(&first);
         let (id, site) = (site.id.clone(), site.serve());
 
-        second.until(|event| summary(event).filter(|(_, it)| *it == services)).await;
+        second.receives(&id, &report(&[1])).await;
+        until("a borrowed connection", || second.pool.is_connected(&id)).await;
         assert_eq!(caller_seen_by(&second.pool, &id).await, first.id.to_string());
         assert!(second.pool.connections().iter().all(|it| it.borrowed));
 
