@@ -40,7 +40,6 @@ use rialto_wire::grpc::Routing;
 use rialto_wire::identity::{Identity, TrustBundle};
 use rialto_wire::reload;
 use rialto_wire::subscribe::{self, ConfigHandler, HandlerError, UsedImports};
-use rialto_wire::ticks::tick;
 use tokio::net::TcpListener;
 use tokio::sync::{Notify, watch};
 use tokio::task::{JoinError, JoinSet};
@@ -51,13 +50,13 @@ use crate::caller_tls::CallerTls;
 use crate::config::Config;
 use crate::edge::{self, EdgeConfig, EdgeControl, EdgeUpdate};
 use crate::jwt::KeyStore;
+use crate::limits;
 use crate::metrics::Metrics;
 use crate::outbox::Outbox;
 use crate::quota::LocalQuotas;
 use crate::shared::Tables;
 use crate::worker::{self, Worker, WorkerGroup, WorkerOptions};
 use crate::workers::{Stopping, WorkerThreads, Workers};
-use crate::{limits, traffic};
 
 mod address_check;
 mod anchors;
@@ -66,6 +65,7 @@ mod reload_state;
 mod safeguards;
 mod subsets;
 mod telemetry;
+mod traffic_reports;
 
 use anchors::{fingerprints, insert_anchor, read_anchors};
 use lifecycle::DrainOptions;
@@ -506,22 +506,6 @@ impl GatewayControl {
             self.identity.set_bundle(merged);
         }
         changed
-    }
-
-    /// Collects the workers' traffic statistics every two seconds.
-    async fn report_traffic(self: Arc<Self>) {
-        loop {
-            tick(limits::TRAFFIC_INTERVAL).await;
-            let idle = self.metrics.workers.idle_links();
-            let is_busy = |index| !idle.contains_key(&index);
-            match self.workers.request_selected(is_busy, Worker::report_traffic).await {
-                Ok(reports) => {
-                    self.traffic.put(traffic::merge(reports, idle.into_values().flatten()))
-                }
-                // The gateway is stopping.
-                Err(_) => std::future::pending().await,
-            }
-        }
     }
 
     /// Notifies the workers when the certificate or the trust anchors change.

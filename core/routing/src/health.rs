@@ -22,6 +22,7 @@
 pub mod check;
 mod dead_ports;
 mod endpoints;
+mod gateways;
 mod outlier;
 mod outliers;
 mod peer;
@@ -108,7 +109,7 @@ pub enum HealthEvent<'a> {
     PeerDraining { peer: PeerRef<'a> },
     /// A peer gateway's latest report. Repeating it costs nothing.
     PeerReport { peer: PeerRef<'a>, report: &'a Arc<HealthReport> },
-    /// A cluster's health at this moment, for predictions. Omitted services keep their last summary.
+    /// A cluster's health at this moment, for predictions. Omitted services keep their summary.
     Summaries { cluster: &'a ClusterName, summaries: &'a [HealthSummary] },
     /// The same for all of a cluster's ports whose endpoints all fail their health checks.
     DeadPorts { cluster: &'a ClusterName, ports: &'a [DeadPort] },
@@ -260,36 +261,6 @@ impl Health {
         now: Instant,
     ) -> bool {
         self.peers.get(cluster).is_some_and(|peer| peer.is_dead(service, port, now))
-    }
-
-    /// Forgets peers that are not in the snapshot.
-    pub fn handle_snapshot(&mut self, snapshot: &Snapshot, now: Instant) {
-        self.peers.retain(|cluster, _| snapshot.clusters.contains_key(cluster));
-        let is_listed = |peer: PeerRef<'_>| {
-            let cluster = snapshot.clusters.get(peer.cluster);
-            cluster.is_some_and(|entry| entry.gateways.iter().any(|it| it.id == *peer.gateway))
-        };
-        self.remove_gateways(|peer| !is_listed(peer), now);
-    }
-
-    /// Forgets the gateways whose tunnels were closed on purpose, so that the next call tries them.
-    pub fn retain_gateways(&mut self, keep: impl Fn(PeerRef<'_>) -> bool, now: Instant) {
-        self.remove_gateways(|peer| !keep(peer), now);
-        self.peers.retain(|_, peer| !peer.gateways.is_empty());
-    }
-
-    fn remove_gateways(&mut self, is_gone: impl Fn(PeerRef<'_>) -> bool, now: Instant) {
-        let mut changed = Vec::new();
-        for (cluster, peer) in &mut self.peers {
-            let gone =
-                peer.gateways.extract_if(.., |gateway, _| is_gone(PeerRef { cluster, gateway }));
-            if gone.count() > 0 {
-                changed.push(cluster.clone());
-            }
-        }
-        for cluster in &changed {
-            self.merge_reports(cluster, None, now);
-        }
     }
 
     /// Adopts the counters for a new snapshot.
@@ -544,53 +515,6 @@ impl Health {
 
     fn sampler(&mut self, endpoint: EndpointRef<'_>) -> Option<&mut OutlierSampler> {
         self.samplers.get_mut(endpoint.service)?.get_mut(&(endpoint.transport, endpoint.address))
-    }
-
-    fn observe_seen(&mut self, peer: PeerRef<'_>, path: PathStats, now: Instant) {
-        if self.gateway_mut(peer).mark_seen(path) {
-            self.merge_reports(peer.cluster, None, now);
-            if self.peer_mut(peer.cluster).mark_recovered(now) {
-                self.recovered_at = Some(now);
-            }
-            let cluster = peer.cluster.clone();
-            let gateway = peer.gateway.clone();
-            self.notify(HealthNotice::PeerUp { cluster, gateway });
-        }
-    }
-
-    fn observe_lost(&mut self, peer: PeerRef<'_>, now: Instant) {
-        let has_changed = self.gateway_mut(peer).mark_lost();
-        self.peer_mut(peer.cluster).mark_lost_if_all_down();
-        if has_changed {
-            self.merge_reports(peer.cluster, None, now);
-            let cluster = peer.cluster.clone();
-            let gateway = peer.gateway.clone();
-            self.notify(HealthNotice::PeerDown { cluster, gateway });
-        }
-    }
-
-    fn merge_reports(&mut self, cluster: &ClusterName, newest: Option<&InstanceId>, now: Instant) {
-        if self.peer_mut(cluster).merge_reports(newest, now) {
-            self.recovered_at = Some(now);
-        }
-        if let Some(expiry) = self.peer_mut(cluster).next_deadline() {
-            self.wake_at(expiry);
-        }
-    }
-
-    fn peer_mut(&mut self, cluster: &ClusterName) -> &mut PeerCluster {
-        if !self.peers.contains_key(cluster) {
-            self.peers.insert(cluster.clone(), PeerCluster::default());
-        }
-        self.peers.get_mut(cluster).expect("inserted above")
-    }
-
-    fn gateway_mut(&mut self, peer: PeerRef<'_>) -> &mut peer::PeerGatewayHealth {
-        let gateways = &mut self.peer_mut(peer.cluster).gateways;
-        if !gateways.contains_key(peer.gateway) {
-            gateways.insert(peer.gateway.clone(), peer::PeerGatewayHealth::default());
-        }
-        gateways.get_mut(peer.gateway).expect("inserted above")
     }
 
     fn wake_at(&mut self, at: Instant) {

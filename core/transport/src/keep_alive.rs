@@ -4,8 +4,8 @@
 //! idle time reaches `PEER_SILENCE_MIN`. Its open flows wait for the whole `outage_max`, unless
 //! there is [`Evidence`] that the peer is gone.
 //!
-//! A connection is *awake* while it carries data, and is then checked every `TUNNEL_TICK`. Otherwise
-//! it *rests*: it pings on a [`PingSchedule`], and wakes when data or a missing reply needs it to.
+//! A connection is *awake* while it carries data, and is then checked every `TUNNEL_TICK`.
+//! Otherwise it *rests*: it pings on a [`PingSchedule`], and wakes for data or a missing reply.
 
 use std::time::{Duration, Instant};
 

@@ -190,7 +190,7 @@ impl Worker {
         }
         // An edge's connection to its own cluster's relay links no two clusters.
         self.shared.tables.with(|it| report.links.retain(|link| link.cluster != it.local.cluster));
-        // Until its next tick, this worker would only repeat these links, so it is not woken for that.
+        // Until its next tick, this worker would only repeat these links, so nobody asks it.
         if !self.is_first() && report.entries.is_empty() && !self.has_flows() {
             let links = Some(report.links.clone());
             self.shared.metrics.workers.update(self.group.index, |it| it.idle_links = links);

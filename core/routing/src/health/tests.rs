@@ -99,9 +99,11 @@ fn an_ejection_by_another_worker_applies_here_and_counts_toward_the_next() {
 #[test]
 fn a_peer_behind_a_very_long_queue_is_down_after_ten_idle_seconds() {
     let mut world = World::from_script("peer west west-1 connected rtt=4s\nat 9s");
+    world.run("timeout");
     let peer = PeerRef { cluster: &parse("west"), gateway: &parse("west-1") };
     assert_eq!(world.health.gateway_state(peer), GatewayState::Up { rtt: Duration::from_secs(4) });
     world.run("at 10s");
+    world.run("timeout");
     assert_eq!(world.health.gateway_state(peer), GatewayState::Down);
 }
 

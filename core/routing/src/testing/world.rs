@@ -27,8 +27,8 @@ use rialto_types::snapshot::{
 
 use crate::health::check::ActiveHealthCheck;
 use crate::health::{
-    EndpointOutcome, EndpointRef, GatewayZones, Health, HealthEvent, HealthReport, PathStats,
-    PeerRef,
+    EndpointOutcome, EndpointRef, GatewayState, GatewayZones, Health, HealthEvent, HealthReport,
+    PathStats, PeerRef,
 };
 use crate::limits;
 use crate::runtime::{GatewayView, Runtime};
@@ -207,6 +207,10 @@ impl World {
             egress_prices: EgressPrices(prices.collect()),
         }));
         self.health.handle_snapshot(&self.snapshot, self.now);
+        let is_known = |(cluster, gateway): &(ClusterName, InstanceId)| {
+            self.health.gateway_state(PeerRef { cluster, gateway }) != GatewayState::Unknown
+        };
+        self.heard.retain(|peer, _| is_known(peer));
     }
 
     /// `service NS/NAME ports=[NAME:]PORT/PROTOCOL,... clusters=NAME[:PORT+PORT],... [vips=IP,...]

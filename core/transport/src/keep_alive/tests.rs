@@ -138,7 +138,11 @@ fn the_prober_of_a_peer_in_use_notices_a_failure_within_about_a_second() {
             let delay = Duration::from_millis(2_000 + delay_ms);
             link.fails_at = Some(link.now + delay);
             let noticed = link.run_until(|it| it.idle_time() >= limits::PEER_SILENCE_MIN) - delay;
-            let time_max = limits::PEER_SILENCE_MIN + limits::TUNNEL_TICK;
+            // On a very long path, the next ping waits for the reply to the last.
+            let skipped_pings = u32::try_from(round_trip_ms / 250).expect("few");
+            let time_max = limits::PEER_SILENCE_MIN
+                + limits::TUNNEL_TICK
+                + skipped_pings * limits::TUNNEL_KEEP_ALIVE;
             assert!(noticed <= time_max, "{round_trip_ms} ms, at {delay_ms}: {noticed:?}");
         }
     }

@@ -3,7 +3,7 @@ use std::task::Waker;
 
 use proptest::prelude::*;
 
-use super::super::frame::TlsFrameDecoder;
+use super::super::frame::{DecodedFrame, TlsFrameDecoder};
 use super::super::record::SLICES;
 use super::*;
 
