@@ -69,9 +69,11 @@ pub enum GroupEvent {
 }
 
 impl<C: Ord + Copy, P: Ord + Clone> ProbeGroup<C, P> {
-    /// The first connection that asks becomes the prober of its path.
+    /// The first connection that asks becomes the prober of its path, until a lower one asks.
     pub fn assign_duty(&mut self, connection: C, path: &P, now: Instant) -> ProbeDuty {
-        if !self.paths.contains_key(path) {
+        if let Some(known) = self.paths.get_mut(path) {
+            known.prober = known.prober.min(connection);
+        } else {
             self.paths.insert(path.clone(), ProbedPath { prober: connection, last_reply: None });
         }
         if self.is_alert() {

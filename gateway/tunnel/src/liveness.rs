@@ -25,7 +25,7 @@ use crate::limits;
 
 mod probes;
 
-pub(crate) use probes::{Membership, MembershipGuard, PeerProbes, ProbePath};
+pub(crate) use probes::{MemberId, Membership, MembershipGuard, PeerProbes, ProbePath};
 
 /// What a connection's driver has found, and the means to wake it. Any thread may use it.
 #[derive(Debug, Default)]

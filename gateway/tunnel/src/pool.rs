@@ -130,6 +130,7 @@ struct TunnelPoolInner {
     handshakes: Semaphore,
     /// A random ID by which peers tell which connections end at this worker.
     worker_id: u64,
+    worker_number: usize,
     migrations: mpsc::Sender<MigrationRequest>,
     /// `None` if this is the gateway's only worker.
     siblings: Option<SharedConnections>,
@@ -179,6 +180,7 @@ impl TunnelPool {
         on_event: Box<dyn Fn(PoolEvent)>,
     ) -> Self {
         let (migrations, requests) = mpsc::channel(limits::MIGRATIONS_PENDING_MAX);
+        let shared = siblings.as_ref().map(|it| it.peers.clone()).unwrap_or_default();
         let pool = Self {
             inner: Rc::new(TunnelPoolInner {
                 endpoint,
@@ -186,7 +188,8 @@ impl TunnelPool {
                 authenticate,
                 on_event,
                 peers: RefCell::default(),
-                shared: siblings.as_ref().map(|it| it.peers.clone()).unwrap_or_default(),
+                worker_number: shared.add_worker(),
+                shared,
                 connection_woke: Arc::default(),
                 draining: Cell::new(false),
                 notice: RefCell::new(

@@ -11,8 +11,9 @@ fn duties(group: &mut ProbeGroup<usize, &str>, now: Instant) -> [ProbeDuty; 4] {
 }
 
 #[test]
-fn each_path_has_one_prober_and_the_next_connection_replaces_it() {
+fn the_lowest_connection_of_each_path_probes_and_the_next_replaces_it() {
     let (mut group, now) = (ProbeGroup::default(), start_time());
+    assert_eq!(group.assign_duty(1, &"dialled", now), SLOWLY);
     assert_eq!(duties(&mut group, now), [SLOWLY, Follow, SLOWLY, Follow]);
     assert!(!group.remove(3));
     assert!(group.remove(0));

@@ -24,6 +24,13 @@ pub(crate) struct ProbePath {
     pub(crate) is_dialled: bool,
 }
 
+/// The lowest connection of a path probes, so that the probes of all peers wake only one worker.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct MemberId {
+    pub(crate) worker: usize,
+    pub(crate) connection: ConnectionId,
+}
+
 #[derive(Debug)]
 pub(crate) struct PeerProbes {
     members: Mutex<Members>,
@@ -33,15 +40,15 @@ pub(crate) struct PeerProbes {
 
 #[derive(Debug, Default)]
 struct Members {
-    group: ProbeGroup<ConnectionId, ProbePath>,
-    connections: BTreeMap<ConnectionId, Arc<Liveness>>,
+    group: ProbeGroup<MemberId, ProbePath>,
+    connections: BTreeMap<MemberId, Arc<Liveness>>,
 }
 
 /// A connection's place among the [`PeerProbes`].
 #[derive(Debug)]
 pub(crate) struct Membership {
     pub(crate) probes: Arc<PeerProbes>,
-    pub(crate) connection: ConnectionId,
+    pub(crate) id: MemberId,
     pub(crate) path: ProbePath,
     /// When it pings while it is no prober. `None` if the peer expects it never to rest.
     pub(crate) resting: Option<PingSchedule>,
@@ -51,7 +58,7 @@ pub(crate) struct Membership {
 
 /// Ends a membership when it is dropped.
 #[derive(Debug)]
-pub(crate) struct MembershipGuard(Arc<PeerProbes>, ConnectionId);
+pub(crate) struct MembershipGuard(Arc<PeerProbes>, MemberId);
 
 impl PeerProbes {
     pub(crate) fn new(alerts: watch::Sender<usize>) -> Self {
@@ -83,14 +90,14 @@ impl Members {
 
 impl Membership {
     pub(crate) fn begin(self, liveness: &Arc<Liveness>) -> MembershipGuard {
-        let guard = MembershipGuard(Arc::clone(&self.probes), self.connection);
+        let guard = MembershipGuard(Arc::clone(&self.probes), self.id);
         self.woke.notify_one();
         let mut members = guard.0.members.lock();
         // A new path often means that the peer has restarted, or that the others have failed.
         if !members.group.has_path(&self.path) {
             members.wake_all(Duration::ZERO);
         }
-        members.connections.insert(self.connection, Arc::clone(liveness));
+        members.connections.insert(self.id, Arc::clone(liveness));
         drop(members);
         liveness.membership.get_or_init(|| self);
         guard
@@ -99,8 +106,8 @@ impl Membership {
     /// When to ping while resting, or `None` if the connection must stay awake.
     pub(super) fn schedule(&self, now: Instant) -> Option<PingSchedule> {
         let mut members = self.probes.members.lock();
-        members.connections.get(&self.connection)?;
-        match members.group.assign_duty(self.connection, &self.path, now) {
+        members.connections.get(&self.id)?;
+        match members.group.assign_duty(self.id, &self.path, now) {
             ProbeDuty::Alert => None,
             ProbeDuty::Probe(interval) => {
                 self.resting.and(Some(PingSchedule { interval, phase: Duration::ZERO }))
@@ -111,10 +118,10 @@ impl Membership {
 
     pub(super) fn report(&self, result: ProbeResult, now: Instant) {
         self.probes.update(|members| {
-            if !members.connections.contains_key(&self.connection) {
+            if !members.connections.contains_key(&self.id) {
                 return;
             }
-            match members.group.handle_result(self.connection, &self.path, result, now) {
+            match members.group.handle_result(self.id, &self.path, result, now) {
                 None => {}
                 Some(GroupEvent::Overdue(idle_time)) => {
                     members.wake_all(idle_time);

@@ -19,7 +19,7 @@ use super::sharing::PeerStatus;
 use super::slot::with_timeout;
 use super::{ConnectionOrigin, Error, PeerConnection, PeerId, PeerState, PoolEvent, TunnelPool};
 use crate::limits;
-use crate::liveness::{Membership, MembershipGuard, ProbePath};
+use crate::liveness::{MemberId, Membership, MembershipGuard, ProbePath};
 use crate::message::{self, ConnectionOwner, ControlReader, PeerMessage};
 use crate::{ConnectionLost, SendStream, TransportKind, TunnelConnection, TunnelIncoming};
 
@@ -180,7 +180,7 @@ impl TunnelPool {
         let phase = Duration::from_secs(self.inner.worker_id % u64::from(u16::MAX));
         let membership = Membership {
             probes: Arc::clone(&peer.probes),
-            connection: connection.id(),
+            id: MemberId { worker: self.inner.worker_number, connection: connection.id() },
             resting: path.process.map(|_| PingSchedule { interval, phase }),
             path,
             woke: Arc::clone(&self.inner.connection_woke),

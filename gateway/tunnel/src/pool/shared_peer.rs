@@ -1,6 +1,7 @@
 //! What all workers of a gateway have in common about each peer gateway.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
@@ -15,6 +16,7 @@ use crate::liveness::PeerProbes;
 pub(super) struct SharedPeers {
     /// A random ID by which peers tell which connections end at this process.
     pub(super) process_id: u64,
+    workers: Arc<AtomicUsize>,
     peers: Arc<Registry<PeerId, SharedPeer>>,
     /// The number of peers that have an overdue connection.
     pub(super) alerts: watch::Sender<usize>,
@@ -33,6 +35,7 @@ impl Default for SharedPeers {
     fn default() -> Self {
         Self {
             process_id: rand::random(),
+            workers: Arc::default(),
             peers: Arc::default(),
             alerts: watch::Sender::default(),
             own_report: OwnReport::default(),
@@ -41,6 +44,11 @@ impl Default for SharedPeers {
 }
 
 impl SharedPeers {
+    /// Numbers the workers in the order in which they start.
+    pub(super) fn add_worker(&self) -> usize {
+        self.workers.fetch_add(1, Ordering::Relaxed)
+    }
+
     pub(super) fn get(&self, peer: &PeerId) -> Arc<SharedPeer> {
         self.peers.get_or_insert_with(peer.clone(), || SharedPeer {
             probes: Arc::new(PeerProbes::new(self.alerts.clone())),
