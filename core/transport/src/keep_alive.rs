@@ -68,6 +68,8 @@ pub struct KeepAlive {
     origin: Instant,
     /// `None` while the connection is awake.
     rest: Option<Rest>,
+    /// Whether `previous` is from before a rest. What has arrived since may be many seconds old.
+    is_previous_stale: bool,
     /// Whether the last tick has found a reply.
     has_reply: bool,
     /// Until the first reply after a rest, the round trip. The peer had nothing to reply to.
@@ -89,6 +91,7 @@ impl KeepAlive {
             outage_max,
             origin,
             rest: None,
+            is_previous_stale: false,
             has_reply: false,
             grace: Duration::ZERO,
             since_data: Duration::ZERO,
@@ -144,6 +147,7 @@ impl KeepAlive {
     pub fn handle_wake(&mut self, idle_time: Duration, now: Instant) {
         if self.rest.take().is_some() {
             self.last_tick = now;
+            self.is_previous_stale = true;
             self.grace = self.previous.round_trip;
             self.since_received = idle_time;
             self.since_reply = idle_time;
@@ -198,6 +202,7 @@ impl KeepAlive {
                 }
                 // Any more means that this process was suspended.
                 self.handle_wake(idle_time.min(overdue + limits::TUNNEL_KEEP_ALIVE), now);
+                self.is_previous_stale = false;
                 self.since_ping = Duration::ZERO;
                 return KeepAliveAction::Ping;
             }
@@ -220,7 +225,10 @@ impl KeepAlive {
         // A longer gap means that this process was suspended, which says nothing about the peer.
         let elapsed = now.saturating_duration_since(self.last_tick).min(2 * limits::TUNNEL_TICK);
         self.last_tick = now;
-        let previous = std::mem::replace(&mut self.previous, sample);
+        let mut previous = std::mem::replace(&mut self.previous, sample);
+        if std::mem::take(&mut self.is_previous_stale) {
+            previous = KeepAliveSample { data: previous.data, ..sample };
+        }
         let advance = |time: &mut Duration, restarts: bool| {
             *time = if restarts { Duration::ZERO } else { *time + elapsed };
         };

@@ -162,6 +162,18 @@ fn data_wakes_a_connection_for_a_while_and_a_wake_up_only_until_the_next_reply()
 }
 
 #[test]
+fn what_arrived_during_a_rest_is_no_reply_when_it_ends() {
+    let mut link = Link::resting(limits::TCP_RESTING_PING_INTERVAL, 0);
+    // The peer has pinged, and its kernel has acknowledged the pong.
+    link.sample.received += 1;
+    link.sample.replies += 1;
+    link.keep_alive.handle_wake(limits::INHERITED_IDLE_TIME_MAX, link.now);
+    link.keep_alive.handle_tick(link.sample, None, link.now);
+    assert!(!link.keep_alive.has_reply());
+    assert_eq!(link.keep_alive.idle_time(), limits::INHERITED_IDLE_TIME_MAX);
+}
+
+#[test]
 fn a_pause_between_a_ping_and_its_reply_is_no_outage() {
     let mut link = Link::resting(limits::UNUSED_PEER_PING_INTERVAL, 1);
     link.tick();
