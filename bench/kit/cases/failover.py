@@ -1,10 +1,10 @@
 """failover: what clients see when the first of two destination gateways is lost."""
 
-import itertools
 import json
 import signal
 import time
 from pathlib import Path
+from typing import NamedTuple
 
 from kit import network, peers, tools
 from kit.network import DESTINATION, ORIGIN_PORT, SERVICE, SOURCE, TUNNEL_PORT
@@ -15,18 +15,32 @@ from kit.results import NOT_READY, Row, Rows, record
 from kit.schedule import Quiet, alternating
 
 LOAD_SECONDS, REQUESTS_PER_SECOND = 12, 200
-# The load generator connects for 0.5 s first, so the fault comes after 3 s of requests.
-FAULT_AFTER_SECONDS = 3.5
+
+
+class Scenario(NamedTuple):
+    name: str
+    detection: str
+    fault: str
+    silence_seconds: float = 0
+    # The load generator connects for 0.5 s first, so the fault comes after 3 s of requests.
+    fault_after_seconds: float = 3.5
+
+
+SCENARIOS = [
+    *(Scenario(f"{a}_{b}", a, b) for a in ("default", "fast") for b in ("kill", "cut")),
+    # The fault comes just before the first request.
+    Scenario("silent_cut", "default", "cut", silence_seconds=60, fault_after_seconds=0.3),
+]
 
 
 def run(options: Options, work: Path, quiet: Quiet) -> Rows:
     rows: Rows = {}
     for _, peer in alternating(options.failover, options.effort.failreps):
-        for detection, fault in itertools.product(("default", "fast"), ("kill", "cut")):
+        for scenario in SCENARIOS:
             quiet.wait()
             with network.two_namespaces("cubic"), Group(work) as group:
-                primary = _start(group, work, peer, detection)
-                record(rows, "failover", peer.name, _measure(group, primary, detection, fault))
+                primary = _start(group, work, peer, scenario.detection)
+                record(rows, "failover", peer.name, _measure(group, primary, scenario))
     return rows
 
 
@@ -49,20 +63,21 @@ def _start(group: Group, work: Path, peer: Peer, detection: str) -> Process:
     return primary
 
 
-def _measure(group: Group, primary: Process, detection: str, fault: str) -> Row:
+def _measure(group: Group, primary: Process, scenario: Scenario) -> Row:
     if not tools.becomes_ready(SERVICE, SOURCE):
         return NOT_READY
+    time.sleep(scenario.silence_seconds)
     command = tools.command("http-load", "probe", SERVICE, LOAD_SECONDS, REQUESTS_PER_SECOND)
     probe = group.start_load(command, SOURCE)
-    time.sleep(FAULT_AFTER_SECONDS)
-    if fault == "kill":
+    time.sleep(scenario.fault_after_seconds)
+    if scenario.fault == "kill":
         send_signal(primary, signal.SIGKILL)
     else:
         network.drop_packets_to(network.VETH_DESTINATION)
     load = json.loads(probe.communicate(timeout=40)[0])
     return {
-        f"{detection}_{fault}_bad": load["bad_status"] + load["errors"],
-        f"{detection}_{fault}_timeout_1s": load["timeouts"],
-        f"{detection}_{fault}_gap_ms": load["max_gap_ms"],
-        f"{detection}_{fault}_unanswered": load["unanswered"],
+        f"{scenario.name}_bad": load["bad_status"] + load["errors"],
+        f"{scenario.name}_timeout_1s": load["timeouts"],
+        f"{scenario.name}_gap_ms": load["max_gap_ms"],
+        f"{scenario.name}_unanswered": load["unanswered"],
     }
