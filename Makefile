@@ -17,12 +17,8 @@ BENCH_TOOLS := --manifest-path bench/tools/Cargo.toml
 
 # nextest runs the tests of all packages in parallel; without it, cargo runs one package at a time.
 TEST_RUNNER := $(if $(shell command -v cargo-nextest),nextest run,test)
-# Each of these starts a demo of its own for the variants of one feature; see `make test-demo`.
-DEMO_TESTS := $(addprefix federation::,demo_tour:: edge:: load_balancing:: rate_limits:: top:: \
-  traces:: traffic_policy::)
 # Ignored tests are reported as skipped. The alerts' test runs if promtool is installed.
-TEST_OPTIONS := -- $(addprefix --skip ,$(DEMO_TESTS)) $(if $(shell command -v promtool),\
-  --include-ignored --skip released:: --skip ::throughput_)
+TEST_OPTIONS := -- $(if $(shell command -v promtool),--include-ignored)
 
 # For `make test-kubernetes`.
 export KUBEBOX EAST WEST BRIDGE IMAGE KEEP METRICS_SERVER
@@ -37,8 +33,6 @@ GATE_OPTIONS = $$($(has_node) || echo --without-node) $(ARGS)
 RUN_ALL = PYTHONPATH=tests python3 -B -m runner --binary $(RIALTO)
 # Skip the build if RIALTO is set on the command line.
 BUILD_UNLESS_GIVEN := $(if $(findstring command,$(origin RIALTO)),,build)
-# The Rust tests run a given binary, and otherwise the debug build.
-UNDER_TEST := $(if $(BUILD_UNLESS_GIVEN),,RIALTO_UNDER_TEST=$(abspath $(RIALTO)))
 
 # Debian packages for the commands that the demo prints, and for the programs that the tests start.
 DEMO_PACKAGES := curl bind9-dnsutils iproute2
@@ -102,12 +96,10 @@ test-long: $(BUILD_UNLESS_GIVEN) ## run the soak and model tests, the simulation
 	@$(RUN_ALL) --results $(TARGET)/tests/results-long --long $(ARGS)
 
 test-demo: setup-test setup-python ui $(BUILD_UNLESS_GIVEN) ## test the printed commands, edges, traffic policies and every page of the web UI on a demo
-	RIALTO_UNDER_TEST=$(abspath $(RIALTO)) $(CARGO) test $(WORKSPACE) --test it -- \
-	  --test-threads 1 $(DEMO_TESTS)
-	RIALTO=$(RIALTO) OUTSIDE_GATE=1 $(RUN_SUITE) journey
+	RIALTO=$(RIALTO) $(RUN_SUITE) demo -m 'slow and not throughput' $(ARGS)
 
-test-throughput: setup-test ## test large downloads, a lossy link and UDP at 20 Mbit/s; needs idle cores
-	$(UNDER_TEST) $(CARGO) test $(WORKSPACE) --test it -- --ignored ::throughput_
+test-throughput: setup-test setup-python $(BUILD_UNLESS_GIVEN) ## test large downloads, a lossy link and UDP at 20 Mbit/s; needs idle cores
+	RIALTO=$(RIALTO) $(RUN_SUITE) demo -m throughput $(ARGS)
 
 # EAST and WEST are kubeconfigs, BRIDGE is HOST:PORT; without them, tests/kubebox makes the clusters.
 test-kubernetes: $(BUILD_UNLESS_GIVEN) ## test on real clusters that kubebox makes, or on EAST=, WEST= and BRIDGE=
@@ -167,8 +159,8 @@ test-api: setup-python $(BUILD_UNLESS_GIVEN) ## run schemathesis against api/ope
 $(SSO_MODULES): tests/sso/package.json tests/sso/package-lock.json
 	npm --prefix tests/sso ci
 
-test-upgrade: setup-test setup-python ## test upgrade and downgrade under load, from the last release, or FROM=COMMIT
-	$(UNDER_TEST) PATH="$(VENV)/bin:$$PATH" tests/upgrade.sh
+test-upgrade: setup-test setup-python $(BUILD_UNLESS_GIVEN) ## test upgrade and downgrade under load, from the last release, or FROM=COMMIT
+	RIALTO=$(RIALTO) PATH="$(VENV)/bin:$$PATH" tests/upgrade.sh $(ARGS)
 
 test-programs: setup-test setup-python $(BUILD_UNLESS_GIVEN) ## run grpc-go, WebSockets and h2load across clusters; needs Go
 	@$(call install,nghttp2-client python3-venv)
@@ -177,7 +169,7 @@ test-programs: setup-test setup-python $(BUILD_UNLESS_GIVEN) ## run grpc-go, Web
 test-telemetry: setup-test setup-python $(BUILD_UNLESS_GIVEN) ## test export to Jaeger, an OpenTelemetry collector, rsyslog and Prometheus; needs Go
 	@$(call install,rsyslog prometheus)
 	RIALTO=$(RIALTO) $(WITH_PYTHON) python -m harness.demo --prometheus -- tests/telemetry/metrics.sh
-	RIALTO=$(RIALTO) tests/telemetry/run.sh
+	RIALTO=$(RIALTO) $(WITH_PYTHON) tests/telemetry/run.sh
 
 test-overload: setup-test setup-python $(BUILD_UNLESS_GIVEN) ## measure load shedding, rate limits and cluster capacity under overload
 	RIALTO=$(RIALTO) $(WITH_PYTHON) python tests/overload.py

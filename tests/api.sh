@@ -13,14 +13,10 @@ fi
 
 work=$(mktemp -d)
 cd "$work"
-printf '%s: 127.0.0.1:0\n' listen rest admin >bridge.yaml
-printf 'data: data\nadminTokenFile: token\n' >>bridge.yaml
-exec {output}< <(exec "$rialto" bridge --config bridge.yaml --log error)
+exec {output}< <(RIALTO=$rialto PYTHONPATH=$root/tests exec python3 -B -m harness.control_plane "$work")
 bridge=$!
 trap 'kill "$bridge"; wait "$bridge" || true; rm -rf "$work"' EXIT
-while read -r -u "$output" name value && [ "$name" != ready ]; do
-  [ "$name" != rest ] || rest=$value
-done
+read -r -u "$output" url
 
 "$venv/bin/schemathesis" --config-file "$root/tests/schemathesis.toml" run "$root/api/openapi.json" \
-  --url "http://$rest" --header "Authorization: Bearer $(<token)" "$@"
+  --url "$url" --header "Authorization: Bearer $(<admin.token)" "$@"

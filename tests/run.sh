@@ -5,8 +5,8 @@
 #   run.sh gate [ARGUMENT...]              see gate/__main__.py
 #   run.sh fast [PYTEST ARGUMENT...]       the gate's Python tests, in one process
 #   run.sh clients [PYTEST ARGUMENT...]    the differential suite
-#   run.sh released [PYTEST ARGUMENT...]   gateways of RIALTO_RELEASED with the current ones
-#   run.sh journey [PYTEST ARGUMENT...]    the command line and a browser on one demo
+#   run.sh released [PYTEST ARGUMENT...]   components of RIALTO_RELEASED with the current ones
+#   run.sh demo [PYTEST ARGUMENT...]       the command line, real programs and a browser on demos
 #   run.sh networks [PYTEST ARGUMENT...]   sites behind NAT and a proxy
 #   run.sh registries [PYTEST ARGUMENT...] Consul, Eureka and ZooKeeper in such sites
 #   run.sh stateful [PYTEST ARGUMENT...]   Kafka and Redis Cluster in such a site
@@ -39,7 +39,7 @@ download_libraries() {
   fi
 }
 
-if [[ ! "$suite" =~ ^(model|manual|examples|journey)$ ]] && command -v go >/dev/null; then
+if [[ ! "$suite" =~ ^(model|manual|examples|demo)$ ]] && command -v go >/dev/null; then
   go build -C programs/go -buildvcs=false -o "$PROGRAMS/go" .
 fi
 
@@ -48,7 +48,10 @@ registries=(networks/test_{consul*,java_registries,dubbo_calls}.py)
 
 case $suite in
   gate) python -m gate --logs "$cache/gate" "$@" ;;
-  fast) pytest -m 'not slow' -o 'testpaths=clients gate journey manual model networks runner' "$@" ;;
+  fast)
+    packages='clients demo federation gate journey manual model networks runner'
+    pytest -m 'not slow' -o "testpaths=$packages" "$@"
+    ;;
   clients)
     if command -v mvn >/dev/null && command -v javac >/dev/null; then
       download_libraries java
@@ -57,8 +60,8 @@ case $suite in
     fi
     pytest --ignore=clients/test_releases.py "$@"
     ;;
-  released) pytest clients/test_releases.py "$@" ;;
-  journey) pytest --capture=no journey "$@" ;;
+  released) pytest federation/test_upgrade.py clients/test_releases.py "$@" ;;
+  demo) pytest --capture=no -o 'testpaths=demo journey' "$@" ;;
   networks)
     pytest -o testpaths=networks -rP "${registries[@]/#/--ignore=}" \
       --ignore=networks/test_stateful.py "$@"

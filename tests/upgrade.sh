@@ -30,5 +30,4 @@ if [ -z "${RIALTO_RELEASED:-}" ]; then
 fi
 RIALTO_RELEASED="$(realpath "$RIALTO_RELEASED")"
 export RIALTO_RELEASED
-cargo test --workspace --locked --test it -- released:: --ignored --nocapture "$@"
-RIALTO="${RIALTO_UNDER_TEST:-$target/debug/rialto}" tests/run.sh released
+tests/run.sh released "$@"

@@ -3,6 +3,7 @@
 import json
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
+from urllib.parse import urlsplit
 
 import grpc
 import pytest
@@ -12,7 +13,7 @@ from grpc_reflection.v1alpha import reflection, reflection_pb2
 
 from clients.secured import curl, expect, secured
 from harness.federation import NAMESPACE, Json, reference, resource, write
-from harness.processes import running, wait_for
+from harness.processes import wait_for
 
 HTTP, TLS, DYING = 8080, 8443, 8081
 GRPC_PORTS = {"v1alpha": 9001, "v1": 9002, "none": 9003}
@@ -83,18 +84,6 @@ def start_grpc(address, version):
 def add(site, cluster, name, api, port=HTTP, protocol="http", **changes):
     cluster.add_service(name, port, [protocol], site.home.host)
     cluster.services[name] |= ({"api": api} if api else {}) | changes
-
-
-def start_second_node(site):
-    federation, host = site.federation, "127.210.0.2"
-    token = site.directory / "member.token"
-    token.write_text(federation.rialto("join", "token", "--member"))
-    ports = {"listen": f"{host}:7600", "rest": f"{host}:7601", "admin": f"{host}:7602"}
-    config = ports | {"id": "second", "data": str(site.directory / "second")}
-    file = write(site.directory / "second.yaml", config | {"joinTokenFile": str(token)})
-    command = [federation.binary, "bridge", "--config", file]
-    federation.stack.enter_context(running(command, site.directory / "second.log"))
-    return host
 
 
 def cluster_scoped(kind, name, spec):
@@ -313,5 +302,5 @@ def test_a_list_becomes_stale_when_its_endpoint_dies(site):
 
 def test_another_control_plane_node_shows_the_same(site):
     expected = catalog_in(site, "books", ("Current",) * 2)["operations"]
-    host = start_second_node(site)
+    host = urlsplit(site.federation.add_node()).hostname
     assert catalog_in(site, "books", ("Current",) * 2, host=host)["operations"] == expected

@@ -16,7 +16,6 @@ import pytest
 from clients import long_calls
 from clients.long_calls import LongCall, kept_open
 from clients.rough import RoughTestbed
-from clients.test_programs import postgres
 from clients.test_sockets import connect, echo, read_all
 from clients.testbed import case
 from clients.ways import policy
@@ -45,7 +44,7 @@ def open_calls(bed: RoughTestbed, request: pytest.FixtureRequest) -> Calls:
         ),
     }
     if request.node.get_closest_marker("slow"):
-        paths = bed.serve("postgres", "tcp", lambda at: postgres(bed.federation.directory, at))
+        paths = bed.serve("postgres", "tcp", partial(programs.postgres, bed.federation.directory))
         host, port = paths["direct"]
         wait_for("PostgreSQL", lambda: output_of(["pg_isready", "-h", host, "-p", str(port)]))
         servers[long_calls.transaction] = paths

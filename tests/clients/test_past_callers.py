@@ -9,7 +9,7 @@ import pytest
 
 from clients.secured import Secured, expect
 from harness.federation import CALLER, NAMESPACE, Federation, reference, resource
-from harness.processes import output_of, running, wait_for
+from harness.processes import output_of, wait_for
 
 PORT = 8080
 SERVICE = f"{NAMESPACE}/reports"
@@ -39,10 +39,8 @@ def test_a_nightly_job_is_not_locked_out(tmp_path: Path) -> None:
         wait_for("the idle job in the plan", lambda: f"{job} (idle, last served" in plan())
 
         # The only node's restart loses all traffic statistics.
-        federation.control_plane.terminate()
-        federation.control_plane.wait()
-        command = [binary, "bridge", "--config", str(tmp_path / "bridge.yaml")]
-        stack.enter_context(running(command, tmp_path / "bridge.log"))
+        federation.nodes[0].stop()
+        federation.nodes[0].start()
         suggestion = wait_for("a policy", lambda: federation.rialto("suggest", "policy", SERVICE))
         assert f"/sa/{CALLER['account']} (last: " in suggestion
         assert f"{job} (idle, last served" in plan()

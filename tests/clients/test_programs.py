@@ -13,7 +13,7 @@ import pytest
 
 from clients.testbed import Scenario, Testbed
 from harness import programs
-from harness.processes import Address, Command, output_of, running, wait_for
+from harness.processes import Address, output_of, running, wait_for
 
 CURL = {
     "http1": ("1", "http", []),
@@ -88,19 +88,6 @@ def test_browser(testbed: Testbed) -> None:
     testbed.compare(Scenario(pages, run, lambda result: result.get("messages") == [1, 200, 70000]))
 
 
-def postgres(directory: Path, address: Address) -> Command:
-    found = sorted(Path("/usr/lib/postgresql").glob("*/bin"))
-    if not found:
-        pytest.skip("PostgreSQL is not installed (Debian: postgresql)")
-    # PostgreSQL refuses to run as root, which this process is in its namespace.
-    unprivileged = ["unshare", "--map-user=1000", "--map-group=1000"]
-    data = directory / "postgres"
-    initdb = [str(found[-1] / "initdb"), "-U", "tester", "-A", "trust", "--no-sync"]
-    output_of([*unprivileged, *initdb, data])
-    listen = ["-h", address.host, "-p", str(address.port), "-k", ""]
-    return [*unprivileged, found[-1] / "postgres", "-D", data, *listen]
-
-
 SQL = """
 create temporary table numbers (n int);
 copy numbers from stdin;
@@ -116,7 +103,8 @@ select pg_sleep(1);
 @pytest.mark.parametrize("port", ["tcp", "detect", "auto"])
 def test_psql(testbed: Testbed, port: str) -> None:
     psql = [programs.installed("psql", "postgresql-client"), "-XAtq", "-U", "tester", "postgres"]
-    paths = testbed.serve("postgres", port, lambda at: postgres(testbed.federation.directory, at))
+    directory = testbed.federation.directory
+    paths = testbed.serve("postgres", port, lambda at: programs.postgres(directory, at))
 
     def run(address: Address) -> Any:
         printed = output_of([*psql, "-h", address.host, "-p", str(address.port)], SQL)

@@ -46,7 +46,6 @@ def clients(*names: str) -> list[str]:
     return [f"clients/test_{name}.py" for name in names]
 
 
-SCENARIO = "the_demo_scenario"
 TIMED = "_as_a_last_resort"
 # Modules that share a federation must be in the same suite.
 MODULES = {
@@ -64,9 +63,9 @@ OTHERS = ["clients", *(f"--ignore={path}" for paths in MODULES.values() for path
 SUITES = [
     # Its output has the results of the browser's tests.
     Suite("journey", pytest("--capture=no", "journey")),
-    Suite("federation", rust(f"federation:: --skip {SCENARIO}")),
-    Suite("rust", rust(f"--skip federation:: --skip {TIMED}"), Load.HEAVY),
-    Suite("scenario", rust(SCENARIO)),
+    Suite("rust", rust(f"--skip {TIMED}"), Load.HEAVY),
+    Suite("scenario", pytest("demo")),
+    Suite("federation", pytest("federation")),
     Suite("page-browser", npm("../ui", "run", "e2e:alone"), Load.HEAVY, False, True),
     Suite("page-units", npm("../ui", "test", "--", "--reporter=verbose"), Load.HEAVY, False, True),
     *(Suite(name, pytest(*paths)) for name, paths in MODULES.items()),

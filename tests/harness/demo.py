@@ -5,6 +5,7 @@ python -m harness.demo [OPTION OF `rialto demo`...] -- COMMAND...
 The command gets the variables of the demo's `export` line, and its output in RIALTO_DEMO_LOG.
 """
 
+import json
 import os
 import re
 import shutil
@@ -16,10 +17,11 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 import yaml
 
-from harness.federation import Json, write
+from harness.federation import Json, reference, resource, write
 from harness.processes import PATIENCE_SECONDS, output_of, running, wait_for
 
 # The demo ends by itself if one of its processes does not get ready.
@@ -32,7 +34,7 @@ def url(service: str, path: str = "/", port: int = 9080) -> str:
     return f"http://{service}.books.svc.clusterset.local:{port}{path}"
 
 
-def register(folder: Path, cluster: str, name: str, ports: dict[str, int], **more: Json) -> None:
+def register(folder: Path, cluster: str, name: str, ports: dict[str, int], **more: object) -> None:
     """Exports what `demo exec` serves on these ports, by protocol, in place of a namesake."""
     path = folder / f"settings/{cluster}.registry.yaml"
     registry = yaml.safe_load(path.read_text())
@@ -59,6 +61,10 @@ class Demo:
     def folder(self) -> Path:
         return self.directory / "demo"
 
+    @property
+    def log(self) -> Path:
+        return self.directory / "demo.log"
+
     def command(self, *arguments: str) -> list[str]:
         variables = [f"{name}={value}" for name, value in self.variables.items()]
         return ["env", *variables, self.variables["RIALTO"], *arguments]
@@ -66,14 +72,46 @@ class Demo:
     def rialto(self, *arguments: str) -> str:
         return output_of(self.command(*arguments))
 
-    def curl(self, cluster: str, *arguments: str) -> str:
-        curl = ["curl", "--silent", "--show-error", "--noproxy", "*", "--max-time", "60"]
-        return self.rialto("demo", "exec", cluster, "--", *curl, *arguments)
+    def ask(self, *arguments: str) -> Any:
+        return json.loads(self.rialto(*arguments, "-o", "json"))
 
-    def start(self, cluster: str, *command: str) -> "subprocess.Popen[bytes]":
+    def printed(self, *arguments: str) -> str:
+        """What a command prints, also if it fails."""
+        ended = subprocess.run(self.command(*arguments), capture_output=True, encoding="utf-8")
+        return ended.stdout + ended.stderr
+
+    def apply(self, kind: str, name: str, spec: Json) -> None:
+        """Returns when every gateway serves the resource."""
+        file = write(self.directory / "resource.yaml", resource(kind, name, spec, "books"))
+        self.rialto("apply", "--wait", "-f", str(file))
+
+    def apply_policy(self, kind: str, service: str, spec: Json) -> None:
+        self.apply(kind, service, {"targetRefs": [reference(service)], **spec})
+
+    def inside(self, place: str, *command: str) -> list[str]:
+        """`place` is a cluster, or a location in it such as `east/node`."""
+        cluster, _, location = place.partition("/")
+        options = ["--as", location] if location else []
+        return self.command("demo", "exec", cluster, *options, "--", *command)
+
+    def run(self, place: str, *command: str) -> str:
+        return output_of(self.inside(place, *command))
+
+    def curl(self, place: str, *arguments: str) -> str:
+        curl = ["curl", "--silent", "--show-error", "--noproxy", "*", "--max-time", "60"]
+        return self.run(place, *curl, *arguments)
+
+    def start(self, place: str, *command: str) -> "subprocess.Popen[bytes]":
         """Starts a program as a workload until the demo ends; its output goes to CLUSTER.log."""
-        inside = self.command("demo", "exec", cluster, "--", *command)
-        return self.stack.enter_context(running(inside, self.directory / f"{cluster}.log"))
+        log = self.directory / f"{place.partition('/')[0]}.log"
+        return self.stack.enter_context(running(self.inside(place, *command), log))
+
+    def load(self, place: str, *arguments: str) -> "subprocess.Popen[bytes]":
+        """Starts `rialto demo load`; `report_of` has its result."""
+        command = self.inside(place, self.variables["RIALTO"], "demo", "load", *arguments)
+        load = self.stack.enter_context(subprocess.Popen(command, stdout=subprocess.PIPE))
+        self.stack.callback(load.terminate)
+        return load
 
     def shell(self, command: str, directory: Path) -> "subprocess.CompletedProcess[str]":
         """Runs a command as a user who has pasted the demo's `alias` and `export` lines."""
@@ -92,6 +130,11 @@ class Demo:
         """The demo removes its directory when it ends."""
         with suppress(FileNotFoundError):
             shutil.copytree(self.folder / "logs", self.directory / "logs")
+
+
+def report_of(load: "subprocess.Popen[bytes]") -> Json:
+    report: Json = json.loads(load.communicate(timeout=PATIENCE_SECONDS)[0])
+    return report
 
 
 @contextmanager

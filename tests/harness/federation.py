@@ -4,16 +4,18 @@ import json
 import os
 import re
 import signal
+import subprocess
 import urllib.request
 import uuid
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 from typing import Any
 
-from harness.processes import Address, output_of, running, wait_for
+from harness.control_plane import first_node
+from harness.processes import PATIENCE_SECONDS, Address, output_of, running, wait_for
 
 NAMESPACE = "tests"
 # Every connection on loopback comes from this address, unless the client binds another.
@@ -130,10 +132,16 @@ class Cluster:
 
 
 class Federation:
-    """One control plane node and the clusters that join it. They end with `stack`."""
+    """A control plane and the clusters that join it. They end with `stack`."""
 
     def __init__(
-        self, stack: ExitStack, directory: Path, binary: str, block: int, listen: str = ""
+        self,
+        stack: ExitStack,
+        directory: Path,
+        binary: str,
+        block: int,
+        listen: str = "",
+        settings: Json | None = None,
     ) -> None:
         """Uses the addresses 127.BLOCK.0.0 to 127.BLOCK+9.255.255, and `listen` for clusters."""
         self.stack = stack
@@ -141,40 +149,27 @@ class Federation:
         self.binary = binary
         self.block = block
         self.clusters: list[Cluster] = []
+        self.started: dict[int, subprocess.Popen[bytes]] = {}
         self.host = f"127.{block}.0.1"
-        config = {
-            "listen": listen or f"{self.host}:7600",
-            "rest": f"{self.host}:7601",
-            "admin": f"{self.host}:7602",
-            "data": str(directory / "bridge"),
-            "adminTokenFile": str(directory / "admin.token"),
-        }
-        command = [binary, "bridge", "--config", str(write(directory / "bridge.yaml", config))]
-        self.control_plane = stack.enter_context(running(command, directory / "bridge.log"))
-        wait_for("the control plane", lambda: self.rialto("status"))
+        config = node_ports(self.host) | ({"listen": listen} if listen else {}) | (settings or {})
+        self.nodes = [first_node(stack, directory, binary, config)]
+
+    @property
+    def control_plane(self) -> "subprocess.Popen[bytes]":
+        return self.nodes[0].process
 
     def client_command(self, *arguments: str) -> list[str]:
-        server = ["--server", f"http://{self.host}:7601"]
-        token = ["--token-file", str(self.directory / "admin.token")]
-        return [self.binary, *arguments, *server, *token]
+        return self.nodes[0].client_command(*arguments)
 
     def rialto(self, *arguments: str) -> str:
         return output_of(self.client_command(*arguments))
 
     def add_node(self) -> str:
-        """Starts a second control plane node, and returns its URL. Gateways stay at the first."""
-        host, directory = f"127.{self.block}.0.2", self.directory
-        (directory / "member.token").write_text(self.rialto("join", "token", "--member"))
-        ports = {"listen": 7600, "rest": 7601, "admin": 7602}
-        config = {
-            "id": "second",
-            "data": str(directory / "second"),
-            "joinTokenFile": str(directory / "member.token"),
-            **{name: f"{host}:{port}" for name, port in ports.items()},
-        }
-        command = [self.binary, "bridge", "--config", str(write(directory / "second.yaml", config))]
-        self.stack.enter_context(running(command, directory / "second.log"))
-        return f"http://{host}:7601"
+        """Starts another control plane node, and returns its URL. Gateways stay at the first."""
+        number = len(self.nodes) + 1
+        ports = node_ports(f"127.{self.block}.0.{number}")
+        self.nodes.append(self.nodes[0].add_peer(f"bridge-{number}", ports))
+        return self.nodes[-1].url
 
     def apply(self, resources: list[Json]) -> None:
         """Returns when every gateway serves the resources."""
@@ -238,7 +233,30 @@ class Federation:
         started = running(
             [binary or self.binary, command, "--config", file], home / f"{command}.log"
         )
-        return self.stack.enter_context(started).pid
+        process = self.stack.enter_context(started)
+        self.started[process.pid] = process
+        return process.pid
+
+    def stop_node(self, cluster: Cluster, *, crash: bool = False) -> None:
+        """Does nothing to a node that has ended."""
+        process = self.started[cluster.pid]
+        (process.kill if crash else process.terminate)()
+        process.wait(PATIENCE_SECONDS)
+
+    def restart_node(
+        self,
+        cluster: Cluster,
+        binary: str | None = None,
+        *,
+        crash: bool = False,
+        ready: Sequence[str] = ("agent", "gateway", "dns"),
+    ) -> None:
+        """The node finds its identity and its state on its disk."""
+        self.stop_node(cluster, crash=crash)
+        config = json.loads((self.directory / cluster.name / "node.yaml").read_text())
+        cluster.pid = self.start(cluster, "node", config, binary)
+        for component in ready:
+            self.wait_until_ready(cluster, component)
 
     def wait_until_ready(self, cluster: Cluster, component: str) -> None:
         what = f"the {component} of {cluster.name} (see {self.directory / cluster.name})"
@@ -304,6 +322,10 @@ class Federation:
         explain = ["explain", "--from", source, "--to", target]
         wait_for(f"a path from {caller.name} to {service}", lambda: self.rialto(*explain))
         return address
+
+
+def node_ports(host: str) -> Json:
+    return {"listen": f"{host}:7600", "rest": f"{host}:7601", "admin": f"{host}:7602"}
 
 
 def node_config(cluster: Cluster, home: Path) -> Json:

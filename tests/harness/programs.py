@@ -7,6 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from harness.processes import Address, output_of
+
 SOURCES = Path(__file__).parent.parent / "programs"
 
 
@@ -42,6 +44,20 @@ def grpc(library: str) -> list[str]:
     if library == "grpc-go":
         return [built("go", "Go")]
     return python("grpc_peer.py") if library == "grpcio" else java("GrpcPeer")
+
+
+def postgres(directory: Path, address: Address) -> list[str]:
+    """Creates a database in `directory/postgres`, and returns its server's command."""
+    found = sorted(Path("/usr/lib/postgresql").glob("*/bin"))
+    if not found:
+        pytest.skip("PostgreSQL is not installed (Debian: postgresql)")
+    # PostgreSQL refuses to run as root, which this process is in its namespace.
+    unprivileged = ["unshare", "--map-user=1000", "--map-group=1000"]
+    data = str(directory / "postgres")
+    initdb = [str(found[-1] / "initdb"), "-U", "tester", "-A", "trust", "--no-sync"]
+    output_of([*unprivileged, *initdb, data])
+    listen = ["-h", address.host, "-p", str(address.port), "-k", ""]
+    return [*unprivileged, str(found[-1] / "postgres"), "-D", data, *listen]
 
 
 def chromium() -> list[str]:

@@ -1,4 +1,4 @@
-"""The tests share one demo, in this order. Each can also run alone."""
+"""The main jobs on the command line and in a browser. Each test can also run alone."""
 
 import json
 import os
@@ -6,23 +6,16 @@ import subprocess
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Any
 
 import pytest
 
 from harness import programs
-from harness.demo import Demo, running_demo, url
+from harness.demo import Demo, url
 from harness.federation import Json
 from harness.processes import wait_for
 
 UI = Path(__file__).parents[2] / "ui"
 REVIEWS = "books/reviews"
-
-
-@pytest.fixture(scope="module")
-def demo(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Demo]:
-    with running_demo(tmp_path_factory.mktemp("journey")) as started:
-        yield started
 
 
 @pytest.fixture
@@ -44,17 +37,13 @@ def killed(demo: Demo, process: str) -> Iterator[None]:
         demo.rialto("demo", "start", process)
 
 
-def ask(demo: Demo, *command: str) -> Any:
-    return json.loads(demo.rialto(*command, "-o", "json"))
-
-
 def version(demo: Demo, *options: str) -> str:
     return str(json.loads(demo.curl("east", *options, url("reviews", "/about")))["version"])
 
 
 def rollout_when(demo: Demo, what: str, holds: Callable[[Json], bool]) -> Json:
     def attempt() -> Json:
-        rollout: Json = ask(demo, "rollout")["items"][0]
+        rollout: Json = demo.ask("rollout")["items"][0]
         if not holds(rollout):
             raise RuntimeError(rollout)
         return rollout
@@ -63,9 +52,9 @@ def rollout_when(demo: Demo, what: str, holds: Callable[[Json], bool]) -> Json:
 
 
 def is_dismissed(demo: Demo) -> bool:
-    if ask(demo, "rollout")["items"]:
+    if demo.ask("rollout")["items"]:
         demo.rialto("rollout", "stop", REVIEWS)
-    return not ask(demo, "rollout")["items"]
+    return not demo.ask("rollout")["items"]
 
 
 def roll_out(demo: Demo, steps: str, guard: str) -> Json:
@@ -120,7 +109,7 @@ def test_a_failing_canary_rolls_back_even_if_the_leader_dies(demo: Demo) -> None
     demo.curl("east", calls)
     rollout_when(demo, "a healthy step", lambda it: it["why"].startswith("this step lasts another"))
 
-    leader = next(it["id"] for it in ask(demo, "members") if it["role"] == "leader")
+    leader = next(it["id"] for it in demo.ask("members") if it["role"] == "leader")
     with killed(demo, leader), killed(demo, "vms.ratings-1"):
         demo.curl("east", calls)
         why = rollout_when(demo, "the rollback", lambda it: it["phase"] == "wentBack")["why"]

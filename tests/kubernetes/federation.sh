@@ -126,15 +126,9 @@ load_image() {
 
 start_bridge() {
   port=${BRIDGE##*:} token=$work/admin.token
-  cat >"$work/bridge.yaml" <<X
-listen: 0.0.0.0:$port
-advertise: $BRIDGE
-rest: 127.0.0.1:$((port + 1))
-admin: 127.0.0.1:$((port + 2))
-data: $work/bridge
-adminTokenFile: $work/admin.token
-X
-  "$RIALTO" bridge --config "$work/bridge.yaml" >"$work/bridge.log" 2>&1 &
+  RIALTO=$RIALTO PYTHONPATH=tests python3 -B -m harness.control_plane "$work" >/dev/null --settings "{
+    \"listen\": \"0.0.0.0:$port\", \"advertise\": \"$BRIDGE\",
+    \"rest\": \"127.0.0.1:$((port + 1))\", \"admin\": \"127.0.0.1:$((port + 2))\"}" &
   bridge=$!
   until_has "bridge-1" r status
 }

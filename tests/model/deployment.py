@@ -90,8 +90,7 @@ class Deployment:
         self.back_up()
 
     def enable_sign_in(self) -> None:
-        file = self.directory / "bridge.yaml"
-        write(file, json.loads(file.read_text()) | {"oidc": self.sessions.config})
+        self.federation.nodes[0].configure(oidc=self.sessions.config)
         self.stop("bridge")
         self.start("bridge")
         wait_for("the control plane", lambda: self.federation.rialto("status"))

@@ -41,29 +41,18 @@ export class ControlPlane {
   }
 
   async start(oidc) {
-    const adminTokenFile = join(this.directory, 'admin.token');
-    await this.#startNode('bridge-1', { oidc, adminTokenFile });
-    this.adminToken = readFileSync(adminTokenFile, 'utf8');
-    const admin = ['--server', this.url, '--token-file', adminTokenFile];
-    const { stdout } = await this.rialto('admin', 'join', 'token', '--member', ...admin).done;
-    await this.#startNode('bridge-2', { oidc, joinTokenFile: this.file('join.token', stdout) });
-  }
-
-  async #startNode(id, more) {
-    const any = '127.0.0.1:0';
-    const data = join(this.directory, id);
-    const config = JSON.stringify({ id, data, listen: any, rest: any, admin: any, ...more });
-    const options = ['--config', this.file(`${id}.yaml`, config), '--log', 'error'];
-    const child = spawn(BINARY, ['bridge', ...options], {
-      env: { ...process.env, ...this.env },
+    const options = ['--nodes', '2', '--settings', JSON.stringify({ oidc }), this.directory];
+    const launcher = spawn('python3', ['-B', '-m', 'harness.control_plane', ...options], {
+      env: { ...process.env, ...this.env, PYTHONPATH: join(import.meta.dirname, '..') },
       stdio: ['ignore', 'pipe', 'inherit'],
     });
-    this.#children.push(child);
-    for await (const line of createInterface(child.stdout)) {
-      if (line.startsWith('rest ')) this.nodes.push(`http://${line.slice(5)}`);
-      if (line === 'ready') return;
+    this.#children.push(launcher);
+    for await (const urls of createInterface(launcher.stdout)) {
+      this.nodes = urls.split(' ');
+      this.adminToken = readFileSync(join(this.directory, 'admin.token'), 'utf8');
+      return;
     }
-    throw new Error(`${id} did not start`);
+    throw new Error('the control plane did not start');
   }
 
   file(name, content) {
@@ -90,7 +79,7 @@ export class ControlPlane {
   async stop() {
     this.#balancer.close().closeAllConnections();
     const running = this.#children.filter((it) => it.exitCode === null && it.signalCode === null);
-    await Promise.all(running.map((child) => child.kill('SIGKILL') && once(child, 'exit')));
+    await Promise.all(running.map((child) => child.kill() && once(child, 'exit')));
     rmSync(this.directory, { recursive: true, force: true });
   }
 }

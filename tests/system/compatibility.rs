@@ -1,6 +1,5 @@
 //! Data, interfaces and components of other releases.
 
 pub(crate) mod first_release;
-pub(crate) mod released;
 pub(crate) mod stored_data;
 pub(crate) mod version_skew;

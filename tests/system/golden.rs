@@ -6,7 +6,7 @@ use std::process::Command;
 use expect_test::expect_file;
 
 fn stdout(arguments: &[&str]) -> String {
-    let output = Command::new(crate::federation::demo::PROGRAM)
+    let output = Command::new(crate::support::program::PROGRAM)
         .args(arguments)
         .env_remove("COLUMNS")
         .output()

@@ -5,7 +5,6 @@ pub(crate) mod commands;
 pub(crate) mod compatibility;
 pub(crate) mod control_plane;
 pub(crate) mod documents;
-pub(crate) mod federation;
 mod fuzz;
 mod golden;
 mod simulation;

@@ -1,5 +1,6 @@
 //! What several tests start or stand in for.
 
 pub(crate) mod agent;
+pub(crate) mod documents;
 pub(crate) mod process;
-pub(crate) mod running_demo;
+pub(crate) mod program;

@@ -2,7 +2,7 @@
 # Sends a federation's traces, access log and audit log to real programs: an OpenTelemetry
 # collector, Jaeger behind it, and rsyslog. Builds the first two from Go modules, once.
 #
-#   RIALTO=BINARY tests/telemetry/run.sh [BUILD_DIRECTORY]
+# `make test-telemetry` runs it with the Python packages of the tests.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 rialto=$(realpath "${RIALTO:-target/release/rialto}")
@@ -83,9 +83,12 @@ listens() { python3 -c 'import socket, sys; socket.create_connection(("127.0.0.1
 until_true "Jaeger accepts spans" listens "$jaeger_otlp"
 until_true "the collector accepts spans" listens "$otlp"
 
-export RIALTO_DEMO_FOLDER=$work/demo
-run demo "$rialto" demo --traces "127.0.0.1:$otlp" --rest 127.0.0.1:0
-until_true "the demo is ready" "$rialto" demo ps
+# A Python module of tests/harness/ runs in the background.
+launch() { run "$1" env RIALTO="$rialto" python -m "harness.$1" "${@:2}"; }
+launch demo --traces "127.0.0.1:$otlp" -- sh -c 'echo "$RIALTO_DEMO_FOLDER" >"$TEST_FOLDER/folder"; exec sleep infinity'
+until_true "the demo is ready" test -s "$work/folder"
+RIALTO_DEMO_FOLDER=$(<"$work/folder")
+export RIALTO_DEMO_FOLDER
 
 trace=0123456789abcdef0123456789abcdef
 call() { "$rialto" demo exec vms -- curl -sSf -m 5 -H "traceparent: 00-$trace-00000000000000aa-01" "http://$1.books.svc.clusterset.local:9080/"; }
@@ -102,9 +105,6 @@ until_true "rsyslog forwards the access log" grep -q '"service":"books/productpa
 tail -n 1 "$work/syslog.log"
 until_true "the collector reads the access log" grep -q 'books/productpage' "$work/logs.json"
 
-cat >"$work/bridge.yaml" <<YAML
-{listen: "127.0.0.1:0", rest: "127.0.0.1:0", admin: "127.0.0.1:0", data: $work/bridge,
- auditLog: otlp, otlp: {endpoint: "http://127.0.0.1:$otlp"}}
-YAML
-run bridge "$rialto" bridge --config "$work/bridge.yaml"
+launch control_plane "$work" \
+  --settings "{\"auditLog\": \"otlp\", \"otlp\": {\"endpoint\": \"http://127.0.0.1:$otlp\"}}"
 until_true "the collector receives the control plane's audit log" grep -q 'rialto.change' "$work/logs.json"

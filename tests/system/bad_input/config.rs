@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use crate::federation::demo::PROGRAM;
+use crate::support::program::PROGRAM;
 
 /// The exit code and the error output.
 fn run(part: &str, file: &Path, more: &[&str]) -> (Option<i32>, String) {

@@ -5,7 +5,7 @@ use serde_json::json;
 
 use crate::control_plane::rest::Bridge;
 use crate::support::agent::Agent;
-use crate::support::running_demo::policy;
+use crate::support::documents::policy;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_unsupported_port_is_reported_with_the_reason() {

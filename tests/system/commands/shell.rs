@@ -4,7 +4,7 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use crate::federation::demo::PROGRAM;
+use crate::support::program::PROGRAM;
 
 /// The output of a program, if it succeeds.
 fn printed(command: &mut Command) -> Option<String> {

@@ -85,7 +85,7 @@ fn a_bundle_is_useful_without_a_control_plane() {
     let archive = dir.path().join("case.tar.gz");
     let name = archive.to_str().expect("a plain name");
     bridge.stop();
-    crate::federation::demo::wait_until("the bridge is gone", || {
+    crate::support::program::wait_until("the bridge is gone", || {
         Ok(std::net::TcpStream::connect(&bridge.rest).is_err())
     })
     .expect("it ends");

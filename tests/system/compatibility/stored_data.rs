@@ -8,8 +8,8 @@ use rialto_types::format::Format;
 use serde_json::{Value, json};
 
 use crate::control_plane::rest::Bridge;
-use crate::federation::demo::{PROGRAM, wait_until};
 use crate::support::agent::Agent;
+use crate::support::program::{PROGRAM, wait_until};
 
 #[test]
 fn a_node_from_the_first_release_retains_all_its_state() {

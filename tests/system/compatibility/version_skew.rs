@@ -13,7 +13,7 @@ use tokio_stream::wrappers::ReceiverStream;
 
 use crate::control_plane::rest::Bridge;
 use crate::support::agent::Agent;
-use crate::support::running_demo::policy;
+use crate::support::documents::policy;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_unknown_message_does_not_end_a_stream() {

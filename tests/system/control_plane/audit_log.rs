@@ -5,7 +5,7 @@ use std::fs;
 use serde_json::{Value, json};
 
 use crate::control_plane::rest::{Bridge, SHOP, workspace};
-use crate::federation::demo::wait_until;
+use crate::support::program::wait_until;
 
 #[test]
 fn writes_refusals_and_backups_are_logged_once_and_verified_across_a_crash() {

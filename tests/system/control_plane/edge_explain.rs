@@ -10,8 +10,8 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
 use crate::control_plane::rest::{Bridge, SHOP, workspace};
-use crate::federation::demo::wait_until;
 use crate::support::agent::Agent;
+use crate::support::program::wait_until;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn any_node_asks_the_edge_and_hides_other_teams_routes() {

@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 
 use crate::control_plane::rest::Bridge;
-use crate::federation::demo::wait_until;
 use crate::support::agent::Agent;
+use crate::support::program::wait_until;
 
 const FAULTS: &str = "/api/v1/namespaces/shop/faults/reviews";
 

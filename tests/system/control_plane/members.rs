@@ -7,7 +7,7 @@ use std::process::{Command, Output};
 use serde_json::json;
 
 use crate::control_plane::rest::{Bridge, SHOP, until, workspace};
-use crate::federation::demo::{PROGRAM, wait_until};
+use crate::support::program::{PROGRAM, wait_until};
 
 /// The two nodes that form a quorum must find the third at its old address; no other test uses this
 /// address.

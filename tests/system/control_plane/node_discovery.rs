@@ -4,7 +4,7 @@
 use serde_json::{Value, json};
 
 use crate::control_plane::rest::{Bridge, SHOP, workspace};
-use crate::federation::demo::wait_until;
+use crate::support::program::wait_until;
 
 const TOKEN: &str = "0123456789abcdef0123456789abcdef";
 

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::control_plane::rest::Bridge;
 use crate::support::agent::Agent;
-use crate::support::running_demo::policy;
+use crate::support::documents::policy;
 
 /// East exports `shop/web` and `bank/ledger`.
 async fn federation() -> Bridge {

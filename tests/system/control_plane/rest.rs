@@ -10,7 +10,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::{Value, json};
 
-use crate::federation::demo::PROGRAM;
+use crate::support::program::PROGRAM;
 
 /// One control plane node with an empty state, killed when dropped.
 pub(crate) struct Bridge {

@@ -168,18 +168,6 @@ fn listed(names: &[impl AsRef<str>]) -> ClusterStatements {
     }
 }
 
-/// The directory, with `data` and `token`, of a control plane to which `east` has stated these.
-pub(crate) async fn directory_with_statements(documents: &[Value]) -> tempfile::TempDir {
-    let bridge = Bridge::start();
-    let east = East::join(&bridge).await;
-    apply(&bridge, GRANT, &[]);
-    let statements = documents.iter().map(|document| statement_of(&document.to_string()));
-    let statements = statements.map(|it| (it.key.clone(), it)).collect();
-    let mut run = east.start(&bridge, ClusterStatements { statements, ..Default::default() });
-    run.until_served(documents.len()).await;
-    bridge.kill()
-}
-
 fn details(bridge: &Bridge) -> Value {
     bridge.get(&format!("{POLICIES}/details")).json()
 }

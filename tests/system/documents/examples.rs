@@ -52,7 +52,7 @@ fn the_host_examples_pass_the_configuration_check() -> anyhow::Result<()> {
     node["host"]["workloads"] = serde_json::to_value(settings("host"))?;
     let file = tempfile::NamedTempFile::new()?;
     fs::write(&file, node.to_string())?;
-    let mut check = std::process::Command::new(crate::federation::demo::PROGRAM);
+    let mut check = std::process::Command::new(crate::support::program::PROGRAM);
     let output = check.args(["node", "--check", "--config"]).arg(file.path()).output()?;
     anyhow::ensure!(output.status.success(), "{output:?}");
     Ok(())

@@ -8,14 +8,13 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, ensure};
 
-use crate::federation::demo::{PROGRAM, need_namespaces};
+use crate::support::program::PROGRAM;
 
 /// Runs in its own network namespace, where its ports are free, with a binary that `make build`
 /// considers up to date. A program that consumes the rest of the pasted text from stdin also fails
 /// here.
 #[test]
 fn the_quick_start_works_when_pasted_as_a_whole() -> anyhow::Result<()> {
-    need_namespaces()?;
     let checkout = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let readme = fs::read_to_string(checkout.join("README.md"))?;
     let (_, look) = readme.split_once("## A first look without the demo").context("a heading")?;

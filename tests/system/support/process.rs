@@ -9,10 +9,8 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use crate::federation::demo::PROGRAM;
+use crate::support::program::{PROGRAM, WAIT_TIMEOUT};
 
-/// Only a hang reaches this timeout, even on a slow machine.
-const WAIT_TIMEOUT: Duration = Duration::from_secs(180);
 /// Long enough to leave the CPU to the process under test.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 

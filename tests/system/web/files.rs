@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Command;
 
 use crate::control_plane::rest::Bridge;
-use crate::federation::demo::PROGRAM;
+use crate::support::program::PROGRAM;
 
 /// What `make` builds before the binary; absent where only cargo ran.
 fn built() -> Option<String> {

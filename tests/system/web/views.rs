@@ -6,7 +6,7 @@ use std::process::Command;
 use serde_json::{Value, json};
 
 use crate::control_plane::rest::{Bridge, until, workspace};
-use crate::federation::demo::wait_until;
+use crate::support::program::wait_until;
 
 fn cluster(name: &str) -> String {
     json!({

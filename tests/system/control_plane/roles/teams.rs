@@ -25,8 +25,8 @@ use tokio_stream::wrappers::ReceiverStream;
 
 use super::requests::Request;
 use crate::control_plane::rest::{Answer, Bridge};
-use crate::federation::demo::wait_until;
 use crate::support::agent::Agent;
+use crate::support::program::wait_until;
 
 pub(super) const APPLE: &str = "apple";
 pub(super) const ZEBRA: &str = "zebra";

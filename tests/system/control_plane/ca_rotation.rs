@@ -1,43 +1,11 @@
-//! CAs and the sealing key are rotated while calls continue.
+//! The control plane's CA and the sealing key are rotated on several nodes.
 
 use std::process::Command;
 
-use anyhow::ensure;
 use serde_json::{Value, json};
 
 use crate::control_plane::rest::Bridge;
-use crate::federation::manual_setup::ManualSetup;
-
-#[test]
-fn every_key_is_rotated_without_a_failed_call() -> anyhow::Result<()> {
-    let setup = ManualSetup::start()?;
-    let _bridge = setup.start_bridge(&json!({}))?;
-    let _east = setup.start_node("east", 1)?;
-    let west = setup.start_node("west", 2)?;
-    let _page = setup.serve_page("west")?;
-    setup.until_page("east", "west")?;
-
-    let rotate = || {
-        setup.rialto(&["rotate", "cluster-ca", "west"])?;
-        setup.rialto(&["rotate", "control-plane-ca"])?;
-        setup.rialto(&["rotate", "sealing-key"])
-    };
-    std::thread::scope(|scope| {
-        let rotating = scope.spawn(rotate);
-        while !rotating.is_finished() {
-            setup.expect_page("east", "west")?;
-        }
-        rotating.join().expect("no panic")
-    })?;
-
-    // Everything that the node has on disk comes from the new CAs.
-    drop(west);
-    let _west = setup.start_node_again("west")?;
-    setup.until_page("east", "west")?;
-    let checks = setup.rialto(&["history"])?;
-    ensure!(checks.contains("finished the rotation of the CA of west"), "{checks}");
-    Ok(())
-}
+use crate::support::program::PROGRAM;
 
 #[test]
 fn an_external_ca_signs_the_control_plane_ca_and_backups_have_the_new_keys() {
@@ -70,9 +38,7 @@ fn an_external_ca_signs_the_control_plane_ca_and_backups_have_the_new_keys() {
 
     first.stdout_of(&["rotate", "sealing-key"]);
     second.start_another("bridge-3", json!({})).stdout_of(&["backup", &backup]);
-    let checked = Command::new(crate::federation::demo::PROGRAM)
-        .args(["restore", &backup, "--check"])
-        .output();
+    let checked = Command::new(PROGRAM).args(["restore", &backup, "--check"]).output();
     assert!(checked.expect("it starts").status.success());
 }
 
