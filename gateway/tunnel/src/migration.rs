@@ -11,7 +11,9 @@
 //! ends during a migration ends both streams.
 
 use std::collections::BTreeMap;
+use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
+use std::task::{Context, Poll, ready};
 
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
@@ -77,6 +79,8 @@ pub(crate) struct MigrationSlot {
     load: Arc<ConnectionLoad>,
     stream: u64,
     next: oneshot::Receiver<RecvStream>,
+    /// The replacement, if it was polled before the current stream ended.
+    arrived: Option<Box<RecvStream>>,
 }
 
 impl MigrationSlot {
@@ -85,12 +89,20 @@ impl MigrationSlot {
         load.migrations.requests.get()?;
         let (half, next) = oneshot::channel();
         load.migrations.receivers.lock().insert(stream, half);
-        Some(Self { load: Arc::clone(load), stream, next })
+        Some(Self { load: Arc::clone(load), stream, next, arrived: None })
     }
 
     /// Takes the replacement stream, if one has arrived. Call it when the current stream has ended.
     pub(crate) fn take(&mut self) -> Option<RecvStream> {
-        self.next.try_recv().ok()
+        self.arrived.take().map(|next| *next).or_else(|| self.next.try_recv().ok())
+    }
+
+    /// Resolves once the replacement stream has arrived, and leaves it in place.
+    pub(crate) fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<&mut RecvStream> {
+        if !self.next.is_terminated() {
+            self.arrived = ready!(Pin::new(&mut self.next).poll(context)).ok().map(Box::new);
+        }
+        self.arrived.as_deref_mut().map_or(Poll::Pending, Poll::Ready)
     }
 }
 

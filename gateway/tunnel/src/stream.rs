@@ -296,8 +296,15 @@ impl RecvStream {
 
     /// Resolves if the peer resets this direction, for a reader that is not reading.
     pub async fn reset_by_peer(&mut self) -> StreamError {
-        let code = poll_fn(|context| dispatch!(&mut self.inner, it => it.poll_reset(context)));
-        StreamError::Reset(code.await)
+        StreamError::Reset(poll_fn(|context| self.poll_reset(context)).await)
+    }
+
+    fn poll_reset(&mut self, context: &mut Context<'_>) -> Poll<ResetCode> {
+        match (dispatch!(&mut self.inner, it => it.poll_reset(context)), &mut self.migration) {
+            // A sender that has migrated resets only the stream that this half has not reached.
+            (Poll::Pending, Some(slot)) => ready!(slot.poll_next(context)).poll_reset(context),
+            (polled, _) => polled,
+        }
     }
 
     /// Starts queueing datagrams. Call it before the peer can send any; until then they are

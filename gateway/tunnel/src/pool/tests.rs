@@ -9,7 +9,7 @@ use super::preference::PathSample;
 use super::*;
 use crate::header::{self, FirstHeader, OpenHeader, OpenResponse, StreamMode};
 use crate::tests::{Authority, endpoint};
-use crate::{ByTransport, TransportMode, TunnelEndpoint, TunnelOptions, TunnelVersion};
+use crate::{ByTransport, ResetCode, TransportMode, TunnelEndpoint, TunnelOptions, TunnelVersion};
 
 mod idle;
 mod outbound_only;
@@ -437,21 +437,8 @@ async fn flows_wait_for_the_redial_while_the_remaining_connections_are_suspect()
 #[tokio::test]
 async fn a_bulk_flow_migrates_away_from_small_flows_without_loss_or_duplication() {
     local(async |transport| {
-        let authority = Authority::new();
-        let mut west = Gateway::start(transport, &authority, "west", "w1");
-        let mut east = Gateway::start(transport, &authority, "east", "e1");
-        east.dial(&west);
-        east.up(2).await;
-        west.up(2).await;
-        let small = open_flow(&east, &mut west).await;
-        let elsewhere = open_flow(&east, &mut west).await;
-        let mut flow = open_flow(&east, &mut west).await;
+        let (mut east, mut west, _small, mut flow) = crowded_flow(transport).await;
         let OpenedStream { send, recv, connection } = &mut flow.outbound;
-        assert_eq!(connection.id(), small.outbound.connection.id());
-        let empty = elsewhere.outbound.connection.clone();
-        drop(elsewhere);
-        empty.load().idle().await;
-
         for (send, recv) in [(&mut flow.inbound.0, recv), (send, &mut flow.inbound.1)] {
             let both = async { tokio::join!(send_until_moved(send), read_numbers(recv)) };
             let (sent, received) = tokio::select! {
@@ -463,6 +450,29 @@ async fn a_bulk_flow_migrates_away_from_small_flows_without_loss_or_duplication(
             assert!(recv.has_migrated());
         }
         assert_eq!(connection.load().bulk(), 0);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_reset_after_a_migration_reaches_a_reader_that_has_stalled_before_it() {
+    local(async |transport| {
+        let (_east, mut west, _small, mut flow) = crowded_flow(transport).await;
+        let (send, recv) = (&mut flow.outbound.send, &mut flow.inbound.1);
+        let sending = async {
+            while !send.has_migrated() {
+                send.write_chunk(vec![0; 32_768].into()).await.expect("writes");
+            }
+        };
+        let reading = async { while recv.read_chunk().await.expect("reads").is_some() {} };
+        tokio::select! {
+            () = sending => {}
+            () = reading => unreachable!("the flow has no end"),
+            () = take_rests(&mut west) => unreachable!("they go on coming"),
+        }
+        send.reset(ResetCode::Reset);
+        assert!(matches!(recv.reset_by_peer().await, StreamError::Reset(ResetCode::Reset)));
+        assert!(!recv.has_migrated());
     })
     .await;
 }
@@ -600,6 +610,24 @@ async fn open_flow(outbound: &Gateway, inbound: &mut Gateway) -> Both {
     let (_, send, mut recv) = inbound.until(stream).await;
     header::read_first(&mut recv).await.expect("a header");
     Both { outbound: opened, inbound: (send, recv) }
+}
+
+/// East, west, and two flows that share a connection while another one is empty.
+async fn crowded_flow(transport: TransportKind) -> (Gateway, Gateway, Both, Both) {
+    let authority = Authority::new();
+    let mut west = Gateway::start(transport, &authority, "west", "w1");
+    let mut east = Gateway::start(transport, &authority, "east", "e1");
+    east.dial(&west);
+    east.up(2).await;
+    west.up(2).await;
+    let small = open_flow(&east, &mut west).await;
+    let elsewhere = open_flow(&east, &mut west).await;
+    let flow = open_flow(&east, &mut west).await;
+    assert_eq!(flow.outbound.connection.id(), small.outbound.connection.id());
+    let empty = elsewhere.outbound.connection.clone();
+    drop(elsewhere);
+    empty.load().idle().await;
+    (east, west, small, flow)
 }
 
 /// Accepts migrated flows, as the owner of a pool does.
