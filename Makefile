@@ -36,9 +36,10 @@ BUILD_UNLESS_GIVEN := $(if $(findstring command,$(origin RIALTO)),,build)
 
 # Debian packages for the commands that the demo prints, and for the programs that the tests start.
 DEMO_PACKAGES := curl bind9-dnsutils iproute2
-TEST_PACKAGES := $(DEMO_PACKAGES) nginx-light postgresql python3 dnsmasq-base iperf3 openssl \
+HEADLESS_SHELL = $(shell apt-cache pkgnames chromium-headless-shell 2>/dev/null)
+TEST_PACKAGES = $(DEMO_PACKAGES) nginx-light postgresql python3 dnsmasq-base iperf3 openssl \
   nftables conntrack tinyproxy-bin socat \
-  $(if $(shell command -v chromium google-chrome),,$(if $(shell command -v npm),chromium))
+  $(if $(shell command -v npm),$(HEADLESS_SHELL) $(if $(shell command -v chromium google-chrome),,chromium))
 
 # If Node.js is installed, the web UI is built first, because the binary embeds it.
 NPM := npm --prefix ui

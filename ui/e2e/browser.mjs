@@ -5,6 +5,8 @@ import { chromium } from 'playwright-core';
 
 const PATHS = [
   process.env.CHROMIUM,
+  // It has no browser window to draw, and so takes less CPU time.
+  '/usr/bin/chromium-headless-shell',
   '/usr/bin/chromium',
   '/usr/bin/chromium-browser',
   '/usr/bin/google-chrome',
