@@ -9,13 +9,15 @@ use rialto_control::liveness::{self, LivenessReport, MemberReport};
 use rialto_control::state::trust::Member;
 use rialto_insight::past_callers::PastCallers;
 use rialto_insight::tap::TapRound;
-use rialto_operations::members::{MemberMonitor, awaited_repair, no_response_warning};
+use rialto_operations::members::{
+    MemberMonitor, awaited_repair, no_response_warning, starvation_warning,
+};
 use rialto_types::api::MemberStatus;
 use rialto_types::api::tap::TapPoll;
 use rialto_types::api::upgrade::MemberFormat;
 use rialto_types::error::Problem;
 use rialto_types::format::Format;
-use rialto_types::id::{ClusterName, Role, ServiceName, SpiffeId};
+use rialto_types::id::{ClusterName, InstanceId, Role, ServiceName, SpiffeId};
 use rialto_types::resource::cluster::bridge_trust_domain;
 use rialto_wire::grpc::members_client::MembersClient;
 use rialto_wire::grpc::{
@@ -63,6 +65,8 @@ pub struct LivenessReports {
     pub members: Vec<MemberReport>,
     /// Of every node, also one that did not respond.
     pub statuses: Vec<MemberStatus>,
+    /// The nodes that are starved of CPU, whether they responded or not.
+    pub starved: Vec<InstanceId>,
     /// Names the nodes that became unreachable or restarted less than a lease ago. Components
     /// connected only to them may be missing.
     pub warnings: Vec<String>,
@@ -188,6 +192,7 @@ impl Members {
         }
         gathered.members = reports.iter().filter_map(|report| report.member.clone()).collect();
         gathered.statuses = self.judge(&gathered.members);
+        self.add_starved(&mut gathered);
         gathered.warnings.extend(liveness::restart_warnings(&self.all(), &gathered.members));
         let clusters: BTreeSet<ClusterName> =
             self.store.read().clusters().map(|it| it.name.clone()).collect();
@@ -203,6 +208,18 @@ impl Members {
         let own = members.iter().position(|known| known.raft_id == self.own_id.get());
         *lock(&self.awaited_repair) = own.and_then(|at| awaited_repair(&statuses[at]));
         statuses
+    }
+
+    /// A node that responds names its starvation itself.
+    fn add_starved(&self, gathered: &mut LivenessReports) {
+        let all = self.all();
+        let monitor = lock(&self.monitor);
+        for known in all.into_iter().filter(|known| monitor.is_starved(known)) {
+            if gathered.members.iter().all(|report| report.raft_id != known.raft_id) {
+                gathered.warnings.push(starvation_warning(&known.name));
+            }
+            gathered.starved.push(known.name);
+        }
     }
 
     /// Why this node is not ready, if it is faulty. The periodic checks keep this current.

@@ -299,7 +299,10 @@ impl Views {
                 member.id
             ),
         });
+        let starved = gathered.merged.standings.into_iter().filter(|it| it.starved_for().is_some());
         let liveness = ViewLiveness {
+            starved: starved.map(|heartbeat| heartbeat.part).collect(),
+            starved_members: gathered.starved,
             agents: gathered.merged.agents,
             subscribers: gathered.merged.subscribers,
             gaps: gaps.collect(),

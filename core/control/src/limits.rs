@@ -211,4 +211,4 @@ pub(crate) const STRANDED_NAMES_MAX: usize = 5;
 
 /// How long a heartbeat's report of starvation counts. Longer than a lease, because it also
 /// explains why the next heartbeat is late.
-pub(crate) const STARVATION_REPORT_TTL: Duration = Duration::from_secs(20);
+pub const STARVATION_REPORT_TTL: Duration = Duration::from_secs(20);

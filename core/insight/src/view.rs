@@ -39,8 +39,9 @@ pub(crate) mod subsets;
 mod text;
 mod topology;
 
-use rialto_control::liveness::AgentReport;
+use rialto_control::liveness::{AgentReport, SubscriberKey};
 use rialto_types::api::MemberStatus;
+use rialto_types::id::InstanceId;
 use rialto_types::resource::cluster::SubscriberStatus;
 use rialto_types::traffic::ReportingGap;
 
@@ -67,6 +68,9 @@ pub struct ViewLiveness {
     pub agents: Vec<AgentReport>,
     pub subscribers: Vec<SubscriberStatus>,
     pub members: Vec<MemberStatus>,
+    /// The components and the control plane nodes that are starved of CPU.
+    pub starved: Vec<SubscriberKey>,
+    pub starved_members: Vec<InstanceId>,
     /// Control plane nodes that do not respond.
     pub gaps: Vec<ReportingGap>,
 }

@@ -100,6 +100,11 @@ pub fn no_response_warning(node: &InstanceId) -> String {
     format!("node {node} does not respond")
 }
 
+/// The warning for a node that does not respond, and last reported that it is starved of CPU.
+pub fn starvation_warning(node: &InstanceId) -> String {
+    format!("node {node} was starved of CPU when it last responded: raise its CPU limit")
+}
+
 /// Explains why the node `own` could not read the latest state in time.
 pub fn read_timeout_problem(own: &InstanceId, members: &[MemberStatus]) -> Problem {
     let has_leader = members.iter().any(|member| member.role == MemberRole::Leader);

@@ -93,6 +93,12 @@ impl PathMonitor {
         }
     }
 
+    /// The peer does not respond at all, which explains what was lost or delayed just before.
+    pub fn record_outage(&mut self) {
+        (self.quic, self.tcp) = Default::default();
+        (self.starved_periods, self.congested_periods) = (0, 0);
+    }
+
     /// Records whether a TCP connection with full segments worked beside one with small segments.
     pub fn record_large_packets(&mut self, have_passed: bool, now: Instant) {
         self.drops_large_until =

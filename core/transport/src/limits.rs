@@ -122,6 +122,9 @@ pub(crate) const UNUSED_PEER_PING_INTERVAL: Duration = Duration::from_secs(2);
 /// (RFC 9308, 3.2), and load balancers close idle TCP connections after 50 or 60 s.
 pub const QUIC_RESTING_PING_INTERVAL: Duration = Duration::from_secs(25);
 pub const TCP_RESTING_PING_INTERVAL: Duration = Duration::from_secs(45);
+/// The same while flows are open on it, which would not survive its loss. Some firewalls and
+/// proxies forget a connection after 15 to 30 s.
+pub const RESTING_FLOWS_PING_INTERVAL: Duration = Duration::from_secs(10);
 /// Either side pings within this multiple of `tunnel.outageMax`. QUIC times out at four times that.
 pub const RESTING_PING_OUTAGES_MAX: u32 = 3;
 /// Flows resume within this time after an outage.

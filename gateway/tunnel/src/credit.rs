@@ -160,6 +160,11 @@ impl FlowControl {
         self.refill_spare();
     }
 
+    /// What [`Self::take_had_flows`] would return.
+    pub(crate) fn had_flows(&self) -> bool {
+        self.had_flows
+    }
+
     /// Whether a flow was open at any time since the last call. Call it after `sweep`.
     pub(crate) fn take_had_flows(&mut self) -> bool {
         std::mem::take(&mut self.had_flows)

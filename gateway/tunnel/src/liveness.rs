@@ -56,6 +56,11 @@ impl Liveness {
         Duration::from_micros(self.idle_us.load(Ordering::Relaxed))
     }
 
+    #[cfg(test)]
+    pub(crate) fn resting_interval(&self, has_flows: bool) -> Option<Duration> {
+        Some(self.membership.get()?.schedule(has_flows, Instant::now())?.interval)
+    }
+
     pub(crate) fn is_resting(&self) -> bool {
         self.is_resting.load(Ordering::Relaxed)
     }
@@ -153,7 +158,7 @@ impl LivenessMonitor {
             keep_alive.handle_wake(idle_time, now);
         }
         // A connection that was asked to wake needs a reply to a new ping before it rests again.
-        let schedule = membership.and_then(|it| it.schedule(now));
+        let schedule = membership.and_then(|it| it.schedule(flow_control.had_flows(), now));
         let action =
             keep_alive.handle_tick(sample, schedule.filter(|_| wake_request.is_none()), now);
         self.data = sample.data;

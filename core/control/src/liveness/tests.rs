@@ -39,9 +39,11 @@ fn no_component_counts_as_connected_after_its_lease_expires() {
 #[test]
 fn a_pause_of_the_node_expires_no_lease() {
     let (mut liveness, start) = (LivenessTracker::default(), start());
-    liveness.subscriber_opened(key("gw-1"), start);
+    let stream = liveness.subscriber_opened(key("gw-1"), start);
     liveness.agent_opened(&east(), start);
     liveness.handle_pause(Duration::from_secs(58), after(start, 60));
+    // The gateway has given up on the node, which only now reads the end of its stream.
+    liveness.subscriber_closed(&key("gw-1"), stream);
     for (second, state) in [(60, ContactState::Connected), (65, ContactState::Silent)] {
         let report = liveness.report(None, after(start, second));
         assert_eq!(

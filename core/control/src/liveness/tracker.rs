@@ -60,12 +60,15 @@ struct StreamLease {
     stream: StreamId,
     is_open: bool,
     last_seen: Instant,
+    /// A component leaves a node that stands still, and has until then to come back.
+    return_deadline: Option<Instant>,
 }
 
 impl StreamLease {
     fn contact(&self, now: Instant) -> ComponentContact {
         let age = now.saturating_duration_since(self.last_seen);
-        let is_alive = self.is_open && age <= limits::LEASE;
+        let may_return = self.return_deadline.is_some_and(|deadline| now < deadline);
+        let is_alive = (self.is_open || may_return) && age <= limits::LEASE;
         let state = if is_alive { ContactState::Connected } else { ContactState::Silent };
         ComponentContact { state, age_ms: Some(millis(age)) }
     }
@@ -276,10 +279,13 @@ impl LivenessTracker {
     pub fn handle_pause(&mut self, pause: Duration, now: Instant) {
         let subscribers = self.subscribers.values_mut().map(|it| &mut it.lease);
         let leases = subscribers.chain(self.agents.values_mut().map(|it| &mut it.lease));
-        let seen = leases.filter(|it| it.is_open).map(|it| &mut it.last_seen);
-        for at in seen.chain(self.fleets.values_mut().map(|(at, _)| at)) {
-            *at = now.min(*at + pause);
+        for lease in leases.filter(|it| it.is_open) {
+            lease.last_seen = now.min(lease.last_seen + pause);
+            if pause >= limits::LEASE {
+                lease.return_deadline = Some(now + limits::LEASE);
+            }
         }
+        self.fleets.values_mut().for_each(|(at, _)| *at = now.min(*at + pause));
     }
 
     /// Reports everything tracked, with ages as of `now`. `member` is this node's own status.
@@ -349,7 +355,12 @@ impl LivenessTracker {
 
     fn new_lease(&mut self, now: Instant) -> StreamLease {
         self.last_stream_id += 1;
-        StreamLease { stream: StreamId(self.last_stream_id), is_open: true, last_seen: now }
+        StreamLease {
+            stream: StreamId(self.last_stream_id),
+            is_open: true,
+            last_seen: now,
+            return_deadline: None,
+        }
     }
 
     fn subscriber(

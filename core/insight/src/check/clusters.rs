@@ -147,7 +147,7 @@ pub(super) fn check_connectivity(
         if left_live.is_empty() || right_live.is_empty() {
             continue;
         }
-        if traffic.is_none() {
+        if !is_reporting(traffic, left, &left_live) && !is_reporting(traffic, right, &right_live) {
             let text = format!("{left} and {right}: gateway connectivity is unknown");
             findings.push(CheckOutcome::new(BETWEEN, Level::Skipped, text));
             continue;
@@ -251,18 +251,30 @@ pub(super) fn disconnected_pairs(
     documents: &[Document],
     traffic: Option<&TrafficSummary>,
 ) -> Vec<(ClusterName, ClusterName)> {
-    if traffic.is_none() {
-        return Vec::new();
-    }
     let mut clusters = parse_statuses(documents);
     clusters.retain(|_, cluster| !live_gateways(cluster).is_empty());
     let edges = edge_processes(&clusters);
     let (by_pair, on_demand) = (links_by_pair(traffic, &edges), on_demand_clusters(documents));
-    let disconnected = pairs(&clusters).filter(|pair| match by_pair.get(pair) {
+    let reports = |name| is_reporting(traffic, name, &live_gateways(&clusters[name]));
+    let known = pairs(&clusters).filter(|(left, right)| reports(left) || reports(right));
+    let disconnected = known.filter(|pair| match by_pair.get(pair) {
         Some(links) => links.iter().all(|link| link.connections == 0),
         None => !on_demand.contains(pair.0) || !on_demand.contains(pair.1),
     });
     disconnected.map(|(left, right)| (left.clone(), right.clone())).collect()
+}
+
+/// Whether the links of one of a cluster's gateways are known. None are just after the control
+/// plane has stood still.
+fn is_reporting(
+    traffic: Option<&TrafficSummary>,
+    cluster: &ClusterName,
+    gateways: &BTreeSet<InstanceId>,
+) -> bool {
+    traffic.is_some_and(|traffic| {
+        let gaps = traffic.gaps.iter().filter(|gap| gap.cluster.as_ref() == Some(cluster));
+        gateways.iter().any(|id| gaps.clone().all(|gap| gap.gateway.as_ref() != Some(id)))
+    })
 }
 
 fn live_gateways(cluster: &ClusterStatus) -> BTreeSet<InstanceId> {

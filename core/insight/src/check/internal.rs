@@ -98,7 +98,7 @@ impl InternalStatus {
             status.clusters.iter().find(|it| it.name == *cluster)?;
             let Finding { text, fix, .. } = Finding::starvation();
             let text =
-                format!("{cluster} {role} {id}  {text}: it lately waited {waited:.1} s or more");
+                format!("{cluster} {role} {id}  {text}: its recent waits add up to {waited:.1} s");
             let group = if *role == Role::Agent { "clusters" } else { "gateways and DNS proxies" };
             let check = CheckOutcome::new(group, Level::Warning, text)
                 .with_subject(format!("CPU of {role} {cluster}/{id}"));

@@ -153,10 +153,10 @@ fn a_starved_component_is_named_with_the_next_step() {
     let internal = super::InternalStatus { heartbeats, ..Default::default() };
     expect![[r#"
         clusters
-          ! east agent a  it is starved of CPU, which delays all that it does: it lately waited 12.0 s or more
+          ! east agent a  it is starved of CPU, which delays all that it does: its recent waits add up to 12.0 s
               fix: raise its CPU limit and request, or move it to a less busy machine; the network is not the cause
         gateways and DNS proxies
-          ! east gateway a  it is starved of CPU, which delays all that it does: it lately waited 1.8 s or more
+          ! east gateway a  it is starved of CPU, which delays all that it does: its recent waits add up to 1.8 s
               fix: raise its CPU limit and request, or move it to a less busy machine; the network is not the cause
 
         0 failed, 2 warnings, 0 skipped, 0 good

@@ -9,6 +9,7 @@ use rialto_types::id::{ClusterName, ServiceName, Timestamp};
 use rialto_types::object::{Key, Kind};
 use rialto_types::ordered::SharedSort as _;
 use rialto_types::resource::cluster::ContactState;
+use rialto_types::text::abbreviate;
 use rialto_types::view::clusters::{ClusterCard, ComponentSummary};
 use rialto_types::view::overview::Attention;
 use rialto_types::view::service::FaultLine;
@@ -19,8 +20,8 @@ use super::caller_history::export_fix;
 use super::level::{is_connected, needs_attention, urgency};
 use super::services::{descending, service_name};
 use super::{FederationView, LevelHistory, text};
-use crate::causes;
 use crate::connectivity::connection_fix;
+use crate::{causes, limits};
 
 impl FederationView {
     /// All items, ordered by urgency, then by the number of affected services, then by traffic.
@@ -29,6 +30,7 @@ impl FederationView {
         for (cluster, card) in &self.cards {
             items.extend(self.cluster_item(cluster, card, since));
             items.extend(component_items(cluster, card));
+            items.extend(self.starvation_item(cluster));
             let faults = self.cluster_problems(cluster).into_iter();
             items.extend(faults.map(|fault| finding_item(cluster, fault)));
         }
@@ -139,6 +141,19 @@ impl FederationView {
         })
     }
 
+    /// One item for all of a cluster's starved components, which often share a machine.
+    fn starvation_item(&self, cluster: &ClusterName) -> Option<Attention> {
+        let starved = self.liveness.starved.iter().filter(|it| it.cluster == *cluster);
+        let names: Vec<String> = starved.map(|it| format!("{} {}", it.role, it.id)).collect();
+        let names = (!names.is_empty()).then(|| abbreviate(&names, limits::CHECK_NAMES_MAX))?;
+        let (title, detail) = (format!("CPU of {cluster}"), format!("starved of CPU: {names}"));
+        Some(Attention {
+            fix: Finding::starvation().fix,
+            command: Some(command::CHECK.into()),
+            ..item(Level::Degraded, Ref::component("Agent", "CPU", Some(cluster)), title, detail)
+        })
+    }
+
     fn disconnected_item(&self, left: &ClusterName, right: &ClusterName) -> Attention {
         let gateways = |name| self.catalog.clusters.get(name).map_or(&[][..], |it| &it.gateways);
         let subject = Ref::component("Link", &format!("{left}/{right}"), None);
@@ -169,6 +184,11 @@ impl FederationView {
         items.extend(members.iter().filter_map(|MemberStatus { id, fault, .. }| {
             let (fault, title) = (fault.as_ref()?, format!("node {id}"));
             Some(member_item(id.as_str(), Level::Degraded, title, &fault.text, fault.fix.clone()))
+        }));
+        items.extend(self.liveness.starved_members.iter().map(|id| {
+            let Finding { text, fix, .. } = Finding::starvation();
+            let title = format!("CPU of node {id}");
+            member_item(id.as_str(), Level::Degraded, title, &text, fix.unwrap_or_default())
         }));
         if !has_leader(members) {
             let detail = "no leader: traffic continues, but configuration cannot be changed";

@@ -118,6 +118,8 @@ impl FederationView {
             agents: visibility.agents(&self.liveness.agents),
             subscribers: visibility.subscribers(&self.liveness.subscribers),
             members: self.liveness.members.clone(),
+            starved: self.liveness.starved.clone(),
+            starved_members: self.liveness.starved_members.clone(),
             gaps: self.liveness.gaps.clone(),
         };
         let window = self.metrics_window().map(|it| Arc::new(visibility.window(it).into_owned()));

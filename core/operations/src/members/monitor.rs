@@ -4,10 +4,12 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
+use rialto_control::limits::STARVATION_REPORT_TTL;
 use rialto_control::liveness::{self, MemberReport, StateHash};
 use rialto_control::saturate::millis;
 use rialto_control::state::trust::Member;
 use rialto_types::api::{MemberFault, MemberFaultKind, MemberRole, MemberStatus};
+use rialto_types::finding::Finding;
 use rialto_types::id::Timestamp;
 
 use crate::limits;
@@ -34,6 +36,8 @@ pub struct MemberMonitor {
     mismatches: BTreeMap<u64, MemberFault>,
     /// By Raft ID: the nodes that are behind, with their applied index and since when they have it.
     behind: BTreeMap<u64, (u64, Instant)>,
+    /// By Raft ID: the nodes whose last report said that they are starved of CPU, and its time.
+    starved: BTreeMap<u64, Instant>,
 }
 
 impl MemberMonitor {
@@ -57,6 +61,7 @@ impl MemberMonitor {
         for (member, own) in &hashes {
             self.compare(member, own, &hashes);
         }
+        self.record_starvation(reports, now);
         let mut statuses = liveness::member_statuses(members, reports);
         let has_leader = statuses.iter().any(|status| status.role == MemberRole::Leader);
         let behind = std::mem::take(&mut self.behind);
@@ -73,6 +78,21 @@ impl MemberMonitor {
             }
         }
         statuses
+    }
+
+    /// Whether the node is starved of CPU, or was just before it stopped responding in time.
+    pub fn is_starved(&self, member: &Member) -> bool {
+        self.starved.contains_key(&member.raft_id)
+    }
+
+    fn record_starvation(&mut self, reports: &[MemberReport], now: Instant) {
+        self.starved.retain(|_, at| now <= *at + STARVATION_REPORT_TTL);
+        for report in reports {
+            match report.own.findings.contains(&Finding::starvation()) {
+                true => self.starved.insert(report.raft_id, now),
+                false => self.starved.remove(&report.raft_id),
+            };
+        }
     }
 
     /// Judges a node by the newest of its hashes that another node has computed too.

@@ -46,3 +46,17 @@ fn a_long_queue_is_reported_while_it_lasts() {
     assert_eq!(after(&[(3, IDLE, queued)]).1, [PathProblem::Congested]);
     assert_eq!(after(&[(3, IDLE, queued), (1, IDLE, FAST)]).1, []);
 }
+
+#[test]
+fn an_outage_withdraws_the_congestion_that_its_beginning_looked_like() {
+    #[expect(clippy::disallowed_methods, reason = "a test needs some instant to start from")]
+    let mut now = Instant::now();
+    let mut monitor = PathMonitor::new(now);
+    let queued = Delivery { queue_delay: limits::CONGESTED_QUEUE_DELAY, ..IDLE };
+    while monitor.problems(now).count() == 0 {
+        now += limits::DELIVERY_PERIOD;
+        monitor.record(queued, IDLE, now);
+    }
+    monitor.record_outage();
+    assert_eq!(monitor.problems(now).count(), 0);
+}

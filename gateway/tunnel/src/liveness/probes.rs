@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use rialto_routing::choose::PeerId;
 use rialto_transport::keep_alive::PingSchedule;
+use rialto_transport::limits::RESTING_FLOWS_PING_INTERVAL;
 use rialto_transport::probes::{GroupEvent, ProbeDuty, ProbeGroup, ProbeResult};
 use tokio::sync::{Notify, watch};
 
@@ -104,7 +105,7 @@ impl Membership {
     }
 
     /// When to ping while resting, or `None` if the connection must stay awake.
-    pub(super) fn schedule(&self, now: Instant) -> Option<PingSchedule> {
+    pub(super) fn schedule(&self, has_flows: bool, now: Instant) -> Option<PingSchedule> {
         let mut members = self.probes.members.lock();
         members.connections.get(&self.id)?;
         match members.group.assign_duty(self.id, &self.path, now) {
@@ -112,6 +113,9 @@ impl Membership {
             ProbeDuty::Probe(interval) => {
                 self.resting.and(Some(PingSchedule { interval, phase: Duration::ZERO }))
             }
+            ProbeDuty::Follow if has_flows && self.path.is_dialled => self.resting.map(|it| {
+                PingSchedule { interval: it.interval.min(RESTING_FLOWS_PING_INTERVAL), ..it }
+            }),
             ProbeDuty::Follow => self.resting,
         }
     }

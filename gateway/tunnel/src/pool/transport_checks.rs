@@ -33,6 +33,9 @@ impl TunnelPool {
             TRANSPORTS.into_iter().all(|transport| self.endpoint().supports(transport));
         let mut next_check = None;
         for (id, peer) in self.inner.peers.borrow_mut().iter_mut() {
+            if peer.is_silent {
+                self.endpoint().paths.update(id, |path, _| path.record_outage());
+            }
             let reason = self.record_delivery(id, TRANSPORTS.map(|it| peer.measure(it)));
             if has_choice {
                 peer.preference.avoid_udp(reason);

@@ -8,9 +8,10 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use rialto_gateway_io::socket::{TcpStats, limit_backoff, poll_send_slices, reset_on_drop};
+use rialto_transport::limits::RESTING_FLOWS_PING_INTERVAL;
 use rialto_transport::send_queue::SendQueueLimit;
 use rialto_wire::proxy::OutboundStream;
-use socket2::SockRef;
+use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncRead as _, AsyncWrite as _, ReadBuf};
 use tokio::net::TcpStream;
 
@@ -45,6 +46,10 @@ impl TlsSocket {
     pub fn configure(&self, outage_max: Duration) -> io::Result<()> {
         let Some(stream) = self.tcp() else { return Ok(()) };
         stream.set_nodelay(true)?;
+        // The kernel keeps a resting connection in the tables of firewalls without waking a worker.
+        let interval = RESTING_FLOWS_PING_INTERVAL;
+        let keepalive = TcpKeepalive::new().with_time(interval).with_interval(interval);
+        SockRef::from(stream).set_tcp_keepalive(&keepalive)?;
         // With a limited backoff, the kernel would use up its retransmissions during an outage.
         SockRef::from(stream)
             .set_tcp_user_timeout(Some(limits::OUTAGE_BACKSTOP_FACTOR * outage_max))?;

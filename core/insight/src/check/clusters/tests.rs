@@ -100,9 +100,13 @@ fn clusters_with_disconnected_gateways_are_reported_with_their_addresses() {
         1 failed, 0 warnings, 0 skipped, 1 good
     "#]]
     .assert_eq(&render(&check_connectivity(&documents, Some(&traffic(json!(links))))));
-    let unheard = check_connectivity(&documents, None);
-    assert!(unheard.iter().all(|finding| finding.level == Level::Skipped), "{unheard:?}");
-    assert_eq!(unheard.len(), 3);
+    let gap = |cluster| json!({ "cluster": cluster, "gateway": "gw", "text": "" });
+    let gaps = serde_json::from_value(json!(["east", "vms", "west"].map(gap))).expect("gaps");
+    for traffic in [None, Some(&TrafficSummary { gaps, ..traffic(json!([])) })] {
+        let levels = check_connectivity(&documents, traffic).into_iter().map(|it| it.level);
+        assert_eq!(Vec::from_iter(levels), [Level::Skipped; 3]);
+        assert_eq!(disconnected_pairs(&documents, traffic), []);
+    }
 }
 
 #[test]

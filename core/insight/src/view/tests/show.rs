@@ -53,6 +53,13 @@ impl ViewFixture {
             }
             ["health"] => return self.health(false),
             ["health", "fixes"] => return self.health(true),
+            ["starved", "member", id] => {
+                self.liveness.starved_members.push(id.parse().expect("an ID"));
+            }
+            ["starved", cluster, role, id] => {
+                let key = serde_json::json!({ "cluster": cluster, "role": role, "id": id });
+                self.liveness.starved.push(serde_json::from_value(key).expect("a component"));
+            }
             ["calm"] => self.metrics = ViewMetrics::default(),
             ["finds", cluster, level, ref rest @ ..] => {
                 self.add_finding(cluster, level, &rest.join(" "))

@@ -67,6 +67,22 @@ fn a_faulty_node_is_not_ready_unless_it_leads_in_a_tie() {
 }
 
 #[test]
+fn starvation_is_remembered_for_a_while_after_the_last_response() {
+    let (mut monitor, start) = (MemberMonitor::default(), start());
+    let mut is_starved = |round, finding: Option<Finding>, now| {
+        let (members, mut reports) = parse(round);
+        reports.last_mut().expect("a report").own.findings.extend(finding);
+        monitor.observe(&members, &reports, now);
+        monitor.is_starved(&members[1])
+    };
+    assert!(is_starved("9 | 9", Some(Finding::starvation()), start));
+    assert!(!is_starved("9 | 9", None, start));
+    assert!(is_starved("9 | 9", Some(Finding::starvation()), start));
+    assert!(is_starved("9 | down", None, start + STARVATION_REPORT_TTL));
+    assert!(!is_starved("9 | down", None, start + 2 * STARVATION_REPORT_TTL));
+}
+
+#[test]
 fn the_first_command_of_each_minute_is_a_hash_point() {
     for (before, after, expected) in [(0, 59_999, false), (59_999, 60_000, true), (7, 7, false)] {
         let [before, after] = [before, after].map(Timestamp::from_unix_ms);

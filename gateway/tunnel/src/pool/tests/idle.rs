@@ -32,6 +32,11 @@ async fn one_connection_notices_a_failure_for_all_that_rest() {
     local(async |transport| {
         let (east, west) = resting_pair(transport).await;
         west.pool.endpoint().freeze();
+        let longest = |has_flows| {
+            east.pooled().iter().filter_map(|it| it.liveness().resting_interval(has_flows)).max()
+        };
+        assert_eq!(longest(true), Some(Duration::from_secs(10)));
+        assert!(longest(false) >= Some(Duration::from_secs(25)));
         // Both stall together, although one of them pings only every 25 s or more.
         let pooled = east.pooled();
         let [first, second] = [0, 1].map(|index| Box::pin(pooled[index].stalled()));
