@@ -67,7 +67,8 @@ pub(crate) fn run_relay(dir: &Path, arguments: &RelayArgs) -> Result<()> {
             });
         }
     });
-    let _ = std::io::stdin().read(&mut [0]);
+    // The runtime has only this thread, so it relays only while it is blocked on.
+    let _ = runtime.block_on(runtime.spawn_blocking(|| std::io::stdin().read(&mut [0])));
     runtime.shutdown_background();
     Ok(())
 }

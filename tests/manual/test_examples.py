@@ -15,8 +15,8 @@ from harness.processes import PATIENCE_SECONDS
 from manual.examples import Example, examples, match
 from manual.pages import blocks, manual, name_of
 
-# For a repeated command; the slowest effect that a page waits for is a failback of ten seconds.
-SETTLE_SECONDS = 30
+# For a repeated command. The failed requests of an earlier page count in `check` for over 30 s.
+SETTLE_SECONDS = 60
 CHANGED_KINDS = (
     "clusters workspaces serviceexports httproutes tcproutes udproutes "
     "accesspolicies failoverpolicies trafficpolicies tenants roles rolebindings apitokens "
