@@ -90,10 +90,10 @@ test-clients-fast: setup-python
 	RIALTO=$(DEBUG_RIALTO) $(RUN_SUITE) fast $(ARGS)
 
 # Every other `test-*` target with a help text is one of its suites.
-test-all: $(BUILD_UNLESS_GIVEN) ## run every suite outside the gate, or resume; print a table of results
+test-all: setup-test setup-python page $(BUILD_UNLESS_GIVEN) ## run every suite outside the gate, or resume; print a table of results
 	@$(RUN_ALL) --results $(TARGET)/tests/results $(ARGS)
 
-test-long: $(BUILD_UNLESS_GIVEN) ## run the soak and model tests, the simulation and the fuzzers for hours
+test-long: setup-test setup-python $(BUILD_UNLESS_GIVEN) ## run the soak and model tests, the simulation and the fuzzers for hours
 	@$(RUN_ALL) --results $(TARGET)/tests/results-long --long $(ARGS)
 
 test-demo: setup-test setup-python ui $(BUILD_UNLESS_GIVEN) ## test the printed commands, edges, traffic policies and every page of the web UI on a demo
@@ -307,6 +307,7 @@ has_node := command -v npm >/dev/null && node -e \
   'const [major, minor] = process.versions.node.split("."); process.exit(major * 100 + +minor < 2019 ? 1 : 0)'
 
 # On Debian, installs missing packages as root, or lists them and fails. Elsewhere, only lists them.
+# Suites that run side by side take turns.
 define install
 command -v $(CARGO) >/dev/null || { echo "cargo is missing: install Rust 1.95 with rustup" >&2; exit 1; }; \
 command -v cc >/dev/null || { echo "a C compiler is missing: install gcc" >&2; exit 1; }; \
@@ -316,5 +317,6 @@ missing=""; for package in $(1); do \
 done; \
 [ -z "$$missing" ] && exit 0; \
 [ "$$(id -u)" = 0 ] || { echo "missing packages, run: sudo apt-get install$$missing" >&2; exit 1; }; \
-apt-get update -q && DEBIAN_FRONTEND=noninteractive apt-get install -qy --no-install-recommends $$missing
+flock /var/cache/apt apt-get update -q && \
+DEBIAN_FRONTEND=noninteractive flock /var/cache/apt apt-get install -qy --no-install-recommends $$missing
 endef

@@ -31,8 +31,8 @@ install_debian_packages() {
   if [ ! -x /bin/busybox ] || ldd /bin/busybox >/dev/null 2>&1; then missing+=(busybox-static); fi
   [ "${#missing[@]}" -gt 0 ] || return 0
   command -v apt-get >/dev/null || fail "not Debian: install ${missing[*]} yourself"
-  apt-get update -qq
-  DEBIAN_FRONTEND=noninteractive apt-get install -qqy --no-install-recommends \
+  flock /var/cache/apt apt-get update -qq
+  DEBIAN_FRONTEND=noninteractive flock /var/cache/apt apt-get install -qqy --no-install-recommends \
     -o DPkg::Lock::Timeout="$PATIENCE_SECONDS" "${missing[@]}" >/dev/null
 }
 

@@ -19,11 +19,14 @@ def main() -> int:
     parser.add_argument("--table", action="store_true", help="run nothing")
     parser.add_argument("--long", action="store_true", help="the suites that can run for hours")
     parser.add_argument("--again", action="store_true", help="also run suites that have passed")
+    parser.add_argument("--jobs", type=int, default=3, help="suites at a time")
     parser.add_argument("suites", nargs="*", metavar="SUITE", help="by default, all")
     options = parser.parse_args()
     root, binary = Path.cwd(), options.binary.resolve()
     if not binary.is_file():
         parser.error(f"there is no binary at {binary}: run `make build`, or set RIALTO")
+    if options.jobs < 1:
+        parser.error("--jobs must be 1 or more")
     suites = (discover_long if options.long else discover)(root, binary, os.environ)
     names = [suite.name for suite in suites]
     if unknown := [name for name in options.suites if name not in names]:
@@ -42,7 +45,7 @@ def main() -> int:
             for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
                 signal.signal(number, signal.default_int_handler)
             try:
-                run_remaining(selected, results)
+                run_remaining(selected, results, options.jobs)
             except KeyboardInterrupt:
                 print("interrupted: the same command resumes")
     print(table(suites, results))

@@ -1,7 +1,7 @@
 """The suites, read from the Makefile and the fuzz targets so that a new one cannot be left out."""
 
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -13,12 +13,30 @@ FUZZ_SECONDS = "15"
 LENGTHS = {"test-model": "DURATION", "test-soak": "DURATION", "simulate": "SEEDS"}
 # For `make test-long`; the Makefile has the short lengths.
 LONG = {"DURATION": "1h", "SEEDS": "5000", "FUZZ_SECONDS": "600"}
+# The suites of one group run one after the other, because of what they share.
+GROUPS = {
+    "kubebox": r"test-kubernetes|test-gitops|test-manual-kubernetes|test-deb|conformance.*",
+    "Java's and Envoy's installation": r"test-clients|test-registries|test-stateful|test-manual",
+    "the compilers' cores": r"test-upgrade|test-telemetry|simulate|fuzz-.*",
+}
+# These measure rates, so nothing runs beside them.
+ALONE = {"test-throughput", "test-overload"}
 
 
 @dataclass(frozen=True)
 class Suite:
     name: str
     command: tuple[str, ...]
+
+    @property
+    def group(self) -> str:
+        groups = (group for group, names in GROUPS.items() if re.fullmatch(names, self.name))
+        return next(groups, self.name)
+
+    def may_start(self, running: Sequence["Suite"], jobs: int) -> bool:
+        if running and ALONE & {it.name for it in (self, *running)}:
+            return False
+        return len(running) < jobs and all(it.group != self.group for it in running)
 
 
 def discover(root: Path, binary: Path, environment: Mapping[str, str]) -> list[Suite]:

@@ -61,7 +61,7 @@ class Repository:
 
     def start(self, *arguments: str, **variables: str) -> "subprocess.Popen[str]":
         self.write("target/ran", "")
-        options = ["--binary", "target/rialto", "--results", "target/results"]
+        options = ["--binary", "target/rialto", "--results", "target/results", "--jobs", "1"]
         command = [sys.executable, "-B", "-m", "runner", *options, *arguments]
         environment = os.environ | variables | {"PYTHONPATH": str(TESTS)}
         return subprocess.Popen(
@@ -133,6 +133,29 @@ def test_an_interrupted_run_stops_its_suite_and_resumes(repository: Repository) 
     assert (run.status, run.results) == (1, ["passed", "not run", "not run"])
     repository.write("target/test-second", "")
     assert repository.run().ran == ALL[1:]
+
+
+def test_suites_run_side_by_side(repository: Repository) -> None:
+    os.mkfifo(repository.root / "target/pipe")
+    repository.write("target/test-first", "cat target/pipe")
+    repository.write("target/test-second", "echo met >target/pipe")
+    assert repository.run("--jobs", "2").results == ["passed"] * 3
+
+
+@pytest.mark.parametrize(
+    ("name", "running", "expected"),
+    [
+        ("test-gitops", ["test-soak", "fuzz-dns"], True),
+        ("test-gitops", ["test-soak", "fuzz-dns", "test-api"], False),
+        ("test-gitops", ["conformance-mcs"], False),
+        ("test-manual", ["test-manual-demo", "test-manual-kubernetes"], True),
+        ("test-overload", [], True),
+        ("test-overload", ["test-api"], False),
+        ("test-api", ["test-overload"], False),
+    ],
+)
+def test_what_may_start_with_three_jobs(name: str, running: list[str], expected: bool) -> None:
+    assert Suite(name, ()).may_start([Suite(it, ()) for it in running], 3) == expected
 
 
 def test_variables_cannot_narrow_a_suite(repository: Repository) -> None:
