@@ -159,8 +159,8 @@ impl Node {
         match self.raft.read_index().await {
             Ok(_) => Ok(()),
             Err(raft::Error::Timeout) => {
-                let members = self.gather_liveness().await.statuses;
-                Err(read_timeout_problem(&self.id, &members))
+                let LivenessReports { statuses, starved, .. } = self.gather_liveness().await;
+                Err(read_timeout_problem(&self.id, &statuses, &starved))
             }
             Err(error) => Err(error.into()),
         }

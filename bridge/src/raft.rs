@@ -22,6 +22,7 @@ use crate::limits::{
     RAFT_TICK,
 };
 use bytes::Bytes;
+use rialto_wire::starvation;
 use tokio::sync::{Semaphore, oneshot, watch};
 
 use disk::Disk;
@@ -483,7 +484,7 @@ impl Raft {
             // The thread ended while it held the request.
             response.await.map_err(|_| Error::Timeout)
         };
-        tokio::time::timeout(self.request_timeout, waiting).await.unwrap_or(Err(Error::Timeout))
+        starvation::timeout(self.request_timeout, waiting).await.unwrap_or(Err(Error::Timeout))
     }
 
     fn send_event(&self, event: RaftEvent) {

@@ -105,8 +105,13 @@ pub fn starvation_warning(node: &InstanceId) -> String {
     format!("node {node} was starved of CPU when it last responded: raise its CPU limit")
 }
 
-/// Explains why the node `own` could not read the latest state in time.
-pub fn read_timeout_problem(own: &InstanceId, members: &[MemberStatus]) -> Problem {
+/// Explains why the node `own` could not read the latest state in time. `starved` are the
+/// nodes that lack CPU.
+pub fn read_timeout_problem(
+    own: &InstanceId,
+    members: &[MemberStatus],
+    starved: &[InstanceId],
+) -> Problem {
     let has_leader = members.iter().any(|member| member.role == MemberRole::Leader);
     let status = members.iter().find(|member| member.id == *own).filter(|_| has_leader);
     if let Some(fault) = status.and_then(|status| status.fault.as_ref()) {
@@ -119,6 +124,11 @@ pub fn read_timeout_problem(own: &InstanceId, members: &[MemberStatus]) -> Probl
             .with_hint("ask another node, or try again later");
     }
     let disconnected = members.iter().filter(|member| member.state != ContactState::Connected);
+    if !starved.is_empty() && disconnected.clone().all(|member| starved.contains(&member.id)) {
+        let names: Vec<&str> = starved.iter().map(InstanceId::as_str).collect();
+        let text = format!("the latest state is unknown; starved of CPU: {}", names.join(", "));
+        return Problem::new(Code::NoLeader, text).with_hint("try again, and raise the CPU limit");
+    }
     let unreachable: Vec<String> = disconnected.map(|member| member.id.to_string()).collect();
     let text = "no quorum of control plane nodes responds, so the latest state is unknown";
     if unreachable.is_empty() {

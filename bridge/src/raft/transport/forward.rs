@@ -10,7 +10,7 @@ use bytes::Bytes;
 use rialto_wire::grpc::raft_client::RaftClient;
 use rialto_wire::grpc::raft_request::Request;
 use rialto_wire::grpc::{RaftReply, RaftRequest};
-use rialto_wire::transport;
+use rialto_wire::{starvation, transport};
 
 use super::super::{AppliedEntry, Error, MemberId, MembershipChange, MembershipError, Raft};
 use super::client::Dial;
@@ -151,7 +151,7 @@ impl fmt::Debug for LeaderForwarder {
 }
 
 async fn within<T>(limit: Duration, future: impl Future<Output = T>) -> Option<T> {
-    tokio::time::timeout(limit, future).await.ok()
+    starvation::timeout(limit, future).await.ok()
 }
 
 /// Whether the connection was never established, as opposed to failing with the request in flight.

@@ -106,7 +106,8 @@ fn a_quorum_depends_on_a_member_only_if_no_other_can_replace_it() {
 fn a_node_that_is_behind_a_leader_does_not_blame_the_quorum() {
     let mut members = members("a b c!");
     members[0].lag = Some(5_000);
-    let detail = |members: &[MemberStatus]| read_timeout_problem(&members[0].id, members).detail;
+    let detail =
+        |members: &[MemberStatus]| read_timeout_problem(&members[0].id, members, &[]).detail;
     assert!(detail(&members).ends_with("the latest state is unknown; unreachable: c"));
     members[1].role = MemberRole::Leader;
     assert_eq!(detail(&members), "node a is 5000 entries behind, so it lacks the latest state");
@@ -118,7 +119,17 @@ fn a_stalled_node_does_not_count_for_the_quorum_and_does_not_blame_it() {
     assert!(removal_verdict("a b c?", "b").ends_with("`rialto members remove c`"));
     let mut members = members("a b c?");
     members[0].role = MemberRole::Leader;
-    assert_eq!(read_timeout_problem(&members[2].id, &members).detail, "c is stuck");
+    assert_eq!(read_timeout_problem(&members[2].id, &members, &[]).detail, "c is stuck");
+}
+
+#[test]
+fn starvation_is_named_instead_of_the_quorum_unless_another_node_is_down() {
+    let members = members("a b c!");
+    let detail = |starved: usize| {
+        read_timeout_problem(&members[0].id, &members, &[members[starved].id.clone()]).detail
+    };
+    assert_eq!(detail(2), "the latest state is unknown; starved of CPU: c");
+    assert!(detail(0).ends_with("unreachable: c"));
 }
 
 #[test]
