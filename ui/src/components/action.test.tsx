@@ -50,6 +50,15 @@ function show(
 
 const verb = () => screen.getByRole<HTMLButtonElement>('button', { name: 'Drain' });
 
+test('a dry run that the control plane could not answer is tried again', async () => {
+  const preview = vi.fn(() => Promise.resolve({ revision: '1.7' }));
+  preview.mockRejectedValueOnce(new ApiError({ ...PROBLEM, title: 'No leader', status: 503 }));
+  show(preview, () => Promise.resolve({ revision: '1.8' }));
+  await screen.findByText('No leader');
+  await waitFor(() => expect(verb().disabled).toBe(false));
+  expect(screen.queryByText('No leader')).toBeNull();
+});
+
 test('nothing is done before the API said what would happen', async () => {
   let answer: (preview: Preview) => void = () => undefined;
   const applied = vi.fn(() => Promise.resolve({ revision: '1.8' }));

@@ -37,6 +37,12 @@ interface Props<T extends Preview> {
 
 const CONVERGENCE_MS = 1_000;
 const DEBOUNCE_MS = 300;
+const RETRY_MS = 2_000;
+
+function isTemporary(error: Error): boolean {
+  const { status } = problemFromError(error);
+  return status === 0 || status >= 500;
+}
 
 export function ActionDialog<T extends Preview>({
   title,
@@ -66,6 +72,8 @@ export function ActionDialog<T extends Preview>({
     gcTime: 0,
     staleTime: 0,
     retry: false,
+    // Without this, a moment without a leader would leave the button disabled for good.
+    refetchInterval: ({ state }) => (state.error && isTemporary(state.error) ? RETRY_MS : false),
     placeholderData: (before) => before,
   });
   const previewed = dryRun.data?.preview;
