@@ -4,16 +4,21 @@ import os
 import signal
 import subprocess
 import time
-from collections.abc import Generator, Sequence
+from collections.abc import Callable, Generator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+from gate.cores import idle_cores
 from gate.suites import Load, Suite
 
 TESTS = Path(__file__).parent.parent
 # A suite that hangs is killed, so that its log and the other results are still printed.
 SUITE_SECONDS_MAX = 40 * 60
+# A further suite starts only if this much of a core has been idle for this long. On a slow or busy
+# machine, more suites would only starve each other's federations.
+IDLE_CORES_MIN = 0.2
+IDLE_SECONDS = 2.0
 
 
 @dataclass(frozen=True)
@@ -44,19 +49,25 @@ def may_start(suite: Suite, running: Sequence[Suite], jobs: int) -> bool:
 
 
 def run(
-    suites: Sequence[Suite], logs: Path, jobs: int, seconds_max: float = SUITE_SECONDS_MAX
+    suites: Sequence[Suite],
+    logs: Path,
+    jobs: int,
+    seconds_max: float = SUITE_SECONDS_MAX,
+    measure_idle: Callable[[float], float] = idle_cores,
 ) -> Generator[Result, None, None]:
     """Yields each result as its suite ends. Closing the iterator kills those that still run."""
     waiting = list(suites)
     running: dict[int, Started] = {}
     try:
         while waiting or running:
-            for suite in list(waiting):
-                if may_start(suite, [it.suite for it in running.values()], jobs):
-                    waiting.remove(suite)
-                    started = start(suite, logs / f"{suite.name}.log", seconds_max)
-                    running[started.process.pid] = started
-            pid, status, usage = os.wait4(-1, 0)
+            others = [it.suite for it in running.values()]
+            suite = next((it for it in waiting if may_start(it, others, jobs)), None)
+            if suite and (not running or measure_idle(IDLE_SECONDS) >= IDLE_CORES_MIN):
+                waiting.remove(suite)
+                started = start(suite, logs / f"{suite.name}.log", seconds_max)
+                running[started.process.pid] = started
+                continue
+            pid, status, usage = os.wait4(-1, os.WNOHANG if suite else 0)
             if ended := running.pop(pid, None):
                 ended.process.returncode = os.waitstatus_to_exitcode(status)
                 wall, cpu = time.monotonic() - ended.at, usage.ru_utime + usage.ru_stime

@@ -10,6 +10,8 @@ from gate import durations, report
 from gate.schedule import TESTS, Result, may_start, run
 from gate.suites import SUITES, Load, Suite
 
+IDLE, BUSY = (lambda _: 1.0), (lambda _: 0.0)
+
 
 def shell(name: str, script: str) -> Suite:
     return Suite(name, ("sh", "-c", script))
@@ -19,8 +21,16 @@ def test_suites_run_side_by_side_and_a_failure_stops_no_other(tmp_path: Path) ->
     pipe = tmp_path / "pipe"
     os.mkfifo(pipe)
     suites = [shell("a", "exit 3"), shell("b", f"cat {pipe}"), shell("c", f"echo met >{pipe}")]
-    results = {it.suite.name: (it.status, it.output) for it in run(suites, tmp_path, 2)}
+    results = {
+        it.suite.name: (it.status, it.output) for it in run(suites, tmp_path, 2, measure_idle=IDLE)
+    }
     assert results == {"a": (3, ""), "b": (0, "met\n"), "c": (0, "")}
+
+
+def test_suites_take_turns_on_a_busy_machine(tmp_path: Path) -> None:
+    script = f"mkdir {tmp_path}/turn && sleep 0.2 && rmdir {tmp_path}/turn"
+    results = run([shell("a", script), shell("b", script)], tmp_path, 2, measure_idle=BUSY)
+    assert [it.status for it in results] == [0, 0]
 
 
 def test_the_cpu_time_includes_a_suites_children(tmp_path: Path) -> None:
@@ -38,7 +48,7 @@ def test_an_interruption_ends_the_running_suites(tmp_path: Path) -> None:
     pipe = tmp_path / "pipe"
     os.mkfifo(pipe)
     suites = [shell("quick", "true"), shell("hangs", f"exec sleep 600 >{pipe}")]
-    with closing(run(suites, tmp_path, 2)) as results:
+    with closing(run(suites, tmp_path, 2, measure_idle=IDLE)) as results:
         next(results)
         reader = pipe.open()
     with reader:

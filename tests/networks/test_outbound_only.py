@@ -200,13 +200,13 @@ def test_the_only_relay_carries_calls_while_it_drains(sites: Sites) -> None:
     sites.hub.start(1, PUBLIC)
     sites.wait_until_connected()
 
-    def drains_seen() -> int:
-        return (sites.left.home / "node.log").read_text().count("peer gateway is draining")
+    def stops() -> int:
+        return (sites.hub.home / "node.log").read_text().count("only gateway serves new calls")
 
-    before = drains_seen()
+    before = stops()
     try:
         sites.hub.process.terminate()
-        wait_for("the drain", lambda: drains_seen() > before)
+        wait_for("the drain", lambda: stops() > before)
         assert sites.left.call(sites.right) == ["right"] * 40
     finally:
         sites.hub.process.kill()

@@ -1,6 +1,7 @@
 //! Request mirroring.
 
 use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::sync::Arc;
 
 use rialto_types::id::ServiceName;
@@ -104,8 +105,10 @@ async fn a_dead_or_unresponsive_mirror_does_not_affect_requests() {
 
         let silent = Server::start(|_| String::new()).await;
         world.serve_shadow("east", &silent);
-        let count = limits::MIRRORED_REQUESTS_MAX + 10;
-        for _ in 0..count {
+        // A slow machine could not send so many before the first ones time out.
+        let slot = Rc::clone(&world.gateways["east"].worker.http.active_mirrors);
+        let _taken = vec![slot; limits::MIRRORED_REQUESTS_MAX - 5];
+        for _ in 0..15 {
             client.send(GET).await;
             assert_eq!(client.response().await, (200, "served".into()));
         }
