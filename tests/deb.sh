@@ -8,7 +8,9 @@
 set -euo pipefail
 package="$(realpath "$1")" folder="$(realpath -m "${2:-$(mktemp -d)}")"
 
-if ! [ -x "$folder/system/usr/bin/python3" ]; then
+# An interrupted debootstrap leaves its own directory behind, and cannot go on from there.
+if ! [ -x "$folder/system/usr/bin/python3" ] || [ -e "$folder/system/debootstrap" ]; then
+  rm -rf --one-file-system "$folder/system"
   debootstrap --variant=minbase \
     --include=systemd,systemd-sysv,systemd-resolved,dbus,iproute2,curl,python3 \
     "$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)" "$folder/system" >&2
