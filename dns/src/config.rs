@@ -61,7 +61,8 @@ pub struct Config {
     #[serde(default = "certificate_grace_default", with = "duration")]
     pub certificate_grace: Duration,
     /// After a request to stop, the proxy fails its readiness check and keeps answering for this
-    /// long. Kubernetes moves a client's open UDP socket to another pod only when that check fails.
+    /// long, counted from when no EndpointSlice lists it. Kubernetes moves a client's open UDP
+    /// socket to another pod only when that check fails.
     #[serde(default, with = "duration")]
     pub shutdown_delay: Duration,
 }

@@ -22,6 +22,7 @@ use rialto_types::local::LocalTable;
 use rialto_types::snapshot::Snapshot;
 use rialto_wire::admin::{self, Admin};
 use rialto_wire::enroll::{self, IdentityDir, LocalComponent};
+use rialto_wire::grpc::Routing;
 use rialto_wire::identity::Identity;
 use rialto_wire::reload::sockets;
 use rialto_wire::subscribe::{self, ConfigHandler, HandlerError, UsedImports};
@@ -29,6 +30,7 @@ use rialto_xds::XdsServer;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
+use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 
@@ -84,7 +86,7 @@ async fn serve(
     let admin_address = admin.local_addr()?;
     tracing::info!(listen = ?own, ?upstreams, admin = %admin_address, "DNS proxy is up");
     let clients = config.clients.clone();
-    let server = Arc::new(DnsServer::new(zone.clone(), forwarder, clients, metrics));
+    let server = Arc::new(DnsServer::new(zone.clone(), forwarder, clients, metrics.clone()));
     let (stop, mut serving) = (CancellationToken::new(), JoinSet::new());
     let importer = server.importer.clone();
     let control = Arc::new(DnsProxyState {
@@ -96,6 +98,7 @@ async fn serve(
         snapshot_state: watch::Sender::default(),
         agent_connected: watch::Sender::default(),
         findings: watch::Sender::default(),
+        routing: watch::Sender::default(),
         stopping: stopping.clone(),
     });
     let monitor = HostMonitor {
@@ -113,7 +116,7 @@ async fn serve(
     start_serving(&server, listeners, (tls_listeners, tls), &stop, &mut serving);
     let mut tasks = start_tasks(admin, control.clone(), monitor);
     let result = tokio::select! {
-        () = wait_for_shutdown(&stopping, config.shutdown_delay) => Ok(()),
+        () = wait_for_shutdown(&control, &config, &metrics) => Ok(()),
         result = run_subscriptions(&mut tasks, &control, &config) => result,
         Some(ended) = serving.join_next() => {
             Err(anyhow::anyhow!("a DNS listener ended: {ended:?}"))
@@ -152,9 +155,30 @@ fn start_tasks(
     tasks
 }
 
-async fn wait_for_shutdown(stopping: &CancellationToken, delay: Duration) {
-    stopping.cancelled().await;
-    tokio::time::sleep(delay).await;
+async fn wait_for_shutdown(control: &DnsProxyState, config: &Config, metrics: &Metrics) {
+    control.stopping.cancelled().await;
+    // On a machine, no report comes and nothing moves the clients away.
+    let queries = || if config.agent.is_some() { metrics.queries() } else { 0 };
+    wait_for_handover(&control.routing, config.shutdown_delay, queries).await;
+}
+
+/// Returns after `delay`, counted from when the last EndpointSlice has dropped this proxy. While
+/// gateways restart, Kubernetes can take minutes for that, and as long to lead to a new agent.
+/// Without the agent's report, the proxy waits while the count of `queries` grows.
+async fn wait_for_handover(
+    routing: &watch::Sender<Routing>,
+    delay: Duration,
+    queries: impl Fn() -> u64,
+) {
+    let mut routing = routing.subscribe();
+    loop {
+        let before = queries();
+        if timeout(delay, routing.wait_for(|it| *it == Routing::Moving)).await.is_ok() {
+            _ = routing.wait_for(|it| *it != Routing::Moving).await;
+        } else if *routing.borrow() != Routing::Unknown || queries() == before {
+            return;
+        }
+    }
 }
 
 /// The upstream resolvers: the configured ones, or else the host's.
@@ -271,6 +295,7 @@ struct DnsProxyState {
     snapshot_state: watch::Sender<subscribe::SubscriptionStatus>,
     agent_connected: watch::Sender<bool>,
     findings: watch::Sender<Vec<Finding>>,
+    routing: watch::Sender<Routing>,
     stopping: CancellationToken,
 }
 
@@ -291,6 +316,10 @@ impl ConfigHandler for DnsProxyState {
 
     async fn apply_table(&self, table: Arc<LocalTable>) {
         self.zone.set_table(table);
+    }
+
+    fn apply_routing(&self, routing: Routing) {
+        self.routing.send_replace(routing);
     }
 
     async fn explain(&self, _: ExplainRequest) -> Result<Explanation, Problem> {

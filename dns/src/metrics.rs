@@ -56,6 +56,10 @@ impl Metrics {
         registry.register("upstream_forgeries", text, self.forgeries.clone());
     }
 
+    pub(crate) fn queries(&self) -> u64 {
+        self.udp_queries.get() + self.tcp_queries.get()
+    }
+
     pub(crate) fn count_answer(&self, source: &'static str) {
         self.answers.get_or_create(&[("source", source)]).inc();
     }

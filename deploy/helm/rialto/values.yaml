@@ -138,7 +138,7 @@ gateway:
   # requests are always sampled. null disables tracing.
   traceShare: null
   # The maximum time that a terminating gateway keeps listening while Kubernetes moves its imports
-  # to the other gateways, at about twenty a second.
+  # to the other gateways, at about twenty a second. A DNS proxy waits as long for its turn.
   handoverSeconds: 300
   # How long a terminating gateway waits for open connections to finish.
   drainSeconds: 25

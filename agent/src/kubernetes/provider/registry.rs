@@ -459,7 +459,7 @@ fn targets_gateways(sources: &RegistryInputs<'_>, object: &Service) -> bool {
 }
 
 /// Whether the agent created the Service for an import.
-pub(super) fn is_import(sources: &RegistryInputs<'_>, object: &Service) -> bool {
+fn is_import(sources: &RegistryInputs<'_>, object: &Service) -> bool {
     *object.metadata.namespace == *sources.context.namespace
         && object.metadata.labels.contains_key(IMPORT_LABEL)
 }

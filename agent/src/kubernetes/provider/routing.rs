@@ -1,7 +1,8 @@
-//! Whether Kubernetes still sends connections to a gateway whose pod is being deleted. Pure.
+//! Whether Kubernetes still sends traffic to a gateway or DNS proxy that is being deleted. Pure.
 //!
 //! Each import has an EndpointSlice that names the gateways' pods, and Kubernetes rewrites about
-//! twenty a second. A gateway has to listen until the last of them no longer names it as serving.
+//! twenty a second. The DNS proxies' slice waits in the same queue. A pod has to listen until no
+//! slice names it as serving.
 
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
@@ -13,7 +14,7 @@ use rialto_wire::grpc::Routing;
 use super::registry::{self, RegistryInputs};
 use crate::kubernetes::object::{ObjectKey, Pod, SliceEndpoint};
 
-pub(super) fn for_terminating_gateways(
+pub(super) fn for_terminating_pods(
     sources: &RegistryInputs<'_>,
     pods: &HashMap<ObjectKey, Pod>,
 ) -> BTreeMap<InstanceId, Routing> {
@@ -49,12 +50,11 @@ fn is_routed(sources: &RegistryInputs<'_>, pod: &Pod) -> bool {
     };
     let mut slices = sources.slices.values();
     slices.any(|slice| {
-        let service = || sources.services.get(&registry::service_of(slice)?);
-        let is_of_import = || {
+        let is_of_own_service = || {
             slice.metadata.namespace == pod.metadata.namespace
-                && service().is_some_and(|service| registry::is_import(sources, service))
+                && registry::service_of(slice).is_some_and(|it| sources.services.contains_key(&it))
         };
-        (slice.metadata.labels.is_cluster_local || is_of_import())
+        (slice.metadata.labels.is_cluster_local || is_of_own_service())
             && slice.endpoints.iter().flatten().any(is_pod)
     })
 }

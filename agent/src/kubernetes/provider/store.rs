@@ -250,7 +250,7 @@ impl ObjectCache {
         let unreadable = self.unreadable.values().flatten().cloned();
         let skipped = unreadable.chain(registry::excess_port_reasons(&sources));
         let skipped = skipped.chain(registry::invalid_api_annotations(&sources)).collect();
-        let routing = routing::for_terminating_gateways(&sources, pods);
+        let routing = routing::for_terminating_pods(&sources, pods);
         Some(built.map(|mut registry| {
             node_ports::follow_pods(&sources, pods, &mut registry.gateways);
             Registry { unidentified, skipped, routing, ..registry }

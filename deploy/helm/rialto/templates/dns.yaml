@@ -63,6 +63,8 @@ spec:
     metadata: {{- include "rialto.podMetadata" (dict "root" $ "part" "dns" "config" $config "port" 9904) | nindent 6 }}
     spec:
       {{- include "rialto.pod" $selector | nindent 6 }}
+      # Its EndpointSlice can wait behind those of a stopping gateway. `shutdownDelay` follows.
+      terminationGracePeriodSeconds: {{ add (include "rialto.handoverSeconds" .) 30 }}
       containers:
       - {{ include "rialto.container" $selector | indent 8 | trim }}
         env:

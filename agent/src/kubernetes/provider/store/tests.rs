@@ -3,6 +3,7 @@ use std::sync::LazyLock;
 use crate::limits;
 use proptest::collection::vec;
 use proptest::prelude::*;
+use rialto_wire::grpc::Routing;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
@@ -87,6 +88,34 @@ fn a_watch_error_is_reported_once_and_clears_when_the_watch_recovers() {
     assert_eq!(store.handle(CacheUpdate::Watching("Service")), CacheEffect::Nothing);
     assert_eq!(store.handle(CacheUpdate::Watching("Pod")), CacheEffect::Registry);
     assert!(store.errors().is_empty());
+}
+
+#[test]
+fn a_stopping_pod_is_routed_to_while_a_slice_of_an_existing_service_has_it_as_serving() {
+    let mut store = ObjectCache::default();
+    list_all(&mut store);
+    let mut lists = Lists::default();
+    let stopping = json!({
+        "metadata": {"deletionTimestamp": "2027-01-01T00:00:00Z"},
+        "status": {"podIPs": [{"ip": "10.0.0.1"}]},
+    });
+    let ready = json!({"status": {"conditions": [{"type": "Ready", "status": "True"}]}});
+    store.handle(CacheUpdate::Pods(change(&mut lists.pods, "shop", "old", Some(stopping))));
+    store.handle(CacheUpdate::Pods(change(&mut lists.pods, "shop", "new", Some(ready))));
+    let mut routing_after = |step: Step| {
+        store.handle(lists.take(&step).expect("a change"));
+        let registry = store.build_registry(&home(), now()).expect("all listed").expect("no fault");
+        registry.routing.values().copied().collect::<Vec<_>>()
+    };
+    let slice = |is_serving| {
+        Step::Slice("shop".into(), "dns-1".into(), Some(("dns".into(), vec![(1, is_serving)])))
+    };
+    assert_eq!(routing_after(slice(true)), [Routing::Moved]);
+    let service = Step::Service("shop".into(), "dns".into(), Some(53));
+    assert_eq!(routing_after(service), [Routing::Moving]);
+    assert_eq!(routing_after(slice(false)), [Routing::Moved]);
+    assert_eq!(routing_after(slice(true)), [Routing::Moving]);
+    assert_eq!(routing_after(Step::Pod("shop".into(), "new".into(), None)), [Routing::Alone]);
 }
 
 #[derive(Debug, Clone, Copy)]
