@@ -136,7 +136,9 @@ impl FederationView {
         let worst = levels.max_by_key(|level| urgency(*level)).unwrap_or(Level::Healthy);
         let mut members = self.liveness.members.iter();
         let is_impaired = members.any(|it| !is_member_connected(it) || it.fault.is_some());
-        let is_impaired = is_impaired || !self.disconnected_pairs().is_empty();
+        let is_impaired = is_impaired
+            || !self.disconnected_pairs().is_empty()
+            || self.starvation_headline().is_some();
         if is_impaired { worse(worst, Level::Degraded) } else { worst }
     }
 
@@ -174,6 +176,7 @@ impl FederationView {
         }
         parts.extend(self.clusters_headline());
         parts.extend(self.members_headline());
+        parts.extend(self.starvation_headline());
         parts.join("; ")
     }
 
@@ -216,6 +219,14 @@ impl FederationView {
             parts.push(format!("{omitted} more"));
         }
         parts
+    }
+
+    fn starvation_headline(&self) -> Option<String> {
+        let components = self.liveness.starved.iter();
+        let components = components.filter(|it| self.cards.contains_key(&it.cluster));
+        let count = components.count() + self.liveness.starved_members.len();
+        let all = text::pluralize(count, "component", "components");
+        (count > 0).then(|| format!("{all} starved of CPU"))
     }
 
     fn members_headline(&self) -> Option<String> {
