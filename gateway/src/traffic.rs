@@ -27,7 +27,7 @@ use rialto_types::traffic::{
     BUCKETS, Histogram, LinkReport, StatusCounts, TrafficCounts, TrafficKey, TrafficRecord,
     TrafficReport,
 };
-use rialto_wire::identity;
+use rialto_wire::{identity, starvation};
 
 use crate::limits;
 
@@ -191,6 +191,7 @@ impl TrafficCounters {
         let mut links: BTreeMap<&PeerId, LinkReport> = BTreeMap::new();
         let mut packets = BTreeMap::new();
         let mut before = self.packets.borrow_mut();
+        let is_starved = starvation::is_starved();
         // An edge reports its own links.
         let connections = connections.iter().filter(|it| it.peer.edge.is_none() && !it.borrowed);
         for ConnectionReport { peer, connection, stats, preferred, relay, retired, .. } in
@@ -203,7 +204,11 @@ impl TrafficCounters {
                 round_trip_us: u64::MAX,
                 packets_sent: 0,
                 packets_lost: 0,
-                carried: Some(*preferred),
+                carried: Some(if is_starved {
+                    preferred.without_measurements()
+                } else {
+                    *preferred
+                }),
                 relay: relay.clone(),
             });
             let round_trip_us = u64::try_from(stats.round_trip.as_micros()).unwrap_or(u64::MAX);

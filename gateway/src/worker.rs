@@ -24,6 +24,7 @@ use rialto_routing::health::{EndpointRef, GatewayZones, HealthEvent, HealthNotic
 use rialto_types::error::Chain;
 use rialto_types::id::{InstanceId, Role, SpiffeId};
 use rialto_wire::identity::{self, ExpectedPeer, Identity};
+use rialto_wire::starvation;
 use rustls::pki_types::CertificateDer;
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -228,7 +229,8 @@ impl Worker {
             PoolEvent::Refused { address, reason } => {
                 count("refused", reason.label());
                 let error = Chain(&reason);
-                if self.may_warn_of_refusal() {
+                let is_own_delay = reason.may_be_delay() && starvation::is_starved();
+                if !is_own_delay && self.may_warn_of_refusal() {
                     tracing::warn!(%address, %error, "connection to the tunnel refused");
                 } else {
                     tracing::debug!(%address, %error, "connection to the tunnel refused");

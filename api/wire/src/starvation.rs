@@ -94,9 +94,13 @@ pub fn starved_ms() -> u32 {
     u32::try_from(waited.as_millis()).unwrap_or(u32::MAX)
 }
 
+pub fn is_starved() -> bool {
+    process().meter.starved_for().is_some()
+}
+
 /// For a component that sends the control plane no heartbeat of its own.
 pub fn finding() -> Option<Finding> {
-    process().meter.starved_for().map(|_| Finding::starvation())
+    is_starved().then(Finding::starvation)
 }
 
 /// Tells the owner of leases how long the process stood still, and could not renew them.

@@ -23,9 +23,10 @@ pub(super) async fn udp_blocked(federation: &mut DemoFederation) -> Result<Strin
     let first = federation.run_load(DemoSite::East, "client", &target, &["--count", "1"]).await?;
     ensure_all_ok(&first, 1)?;
     let fallback_time = begun.elapsed();
-    wait_for_transport(federation, "tcp", "udpBlocked").await?;
+    wait_for_transport(federation, "tcp", &["udpBlocked"]).await?;
     federation.change_link((DemoSite::East, DemoSite::West), udp(Udp::Passes))?;
-    let back = wait_for_transport(federation, "quic", "longPath").await?;
+    // A gateway that is starved of CPU does not call its path long.
+    let back = wait_for_transport(federation, "quic", &["longPath", "usual"]).await?;
     let again = federation.run_load(DemoSite::East, "client", &target, &["--count", "100"]).await?;
     ensure_all_ok(&again, 100)?;
     Ok(format!(
@@ -57,11 +58,12 @@ fn udp(udp: Udp) -> LinkChange {
     LinkChange { udp: Some(udp), ..LinkChange::default() }
 }
 
-/// Waits until `status` reports this transport and reason for every link between east and west.
+/// Waits until `status` reports this transport, with one of these reasons, for every link between
+/// east and west.
 async fn wait_for_transport(
     federation: &DemoFederation,
     by: &str,
-    because: &str,
+    reasons: &[&str],
 ) -> Result<Duration> {
     let begun = Instant::now();
     loop {
@@ -71,8 +73,10 @@ async fn wait_for_transport(
         let is_between =
             |link: &&Value| ends.iter().all(|end| link["from"] == *end || link["to"] == *end);
         let between: Vec<&Value> = links.iter().filter(is_between).collect();
-        let is_match =
-            |link: &&Value| link["carried"]["by"] == by && link["carried"]["because"] == because;
+        let is_match = |link: &&Value| {
+            let carried = &link["carried"];
+            carried["by"] == by && reasons.iter().any(|it| carried["because"] == *it)
+        };
         if !between.is_empty() && between.iter().all(is_match) {
             return Ok(begun.elapsed());
         }

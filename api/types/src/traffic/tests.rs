@@ -228,3 +228,11 @@ fn a_report_with_too_many_statuses_keeps_the_first() {
     let counts: TrafficCounts = serde_json::from_value(counts).expect("counts");
     assert_eq!(counts.statuses.iter().count(), limits::TRAFFIC_STATUSES_MAX);
 }
+
+#[test]
+fn a_starved_gateway_keeps_only_the_reasons_that_it_did_not_measure() {
+    let shown = |by, because| TransportChoice { by, because }.without_measurements().to_string();
+    assert_eq!(shown(TunnelTransport::Quic, TransportReason::LongPath), "quic (usual)");
+    assert_eq!(shown(TunnelTransport::Tcp, TransportReason::LossyPath), "tcp (usual)");
+    assert_eq!(shown(TunnelTransport::Tcp, TransportReason::UdpBlocked), "tcp (udp blocked)");
+}

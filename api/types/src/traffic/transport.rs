@@ -51,6 +51,16 @@ pub enum TransportReason {
     Other,
 }
 
+impl TransportChoice {
+    /// As a gateway reports it while it is starved of CPU: its own waits then look like delay and
+    /// loss on the path.
+    pub fn without_measurements(self) -> Self {
+        let is_measured =
+            matches!(self.because, TransportReason::LongPath | TransportReason::LossyPath);
+        if is_measured { Self { because: TransportReason::Usual, ..self } } else { self }
+    }
+}
+
 impl TunnelTransport {
     pub fn as_str(self) -> &'static str {
         match self {

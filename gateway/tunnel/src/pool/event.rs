@@ -86,6 +86,14 @@ pub enum Error {
 }
 
 impl Error {
+    /// Whether a gateway that responds late gets this error, as its peer gives up and dials again.
+    pub fn may_be_delay(&self) -> bool {
+        matches!(
+            self,
+            Self::TimedOut(_) | Self::Handshake(_) | Self::Hello(_) | Self::TooManyHandshakes
+        )
+    }
+
     /// The value of the `reason` label in metrics.
     pub fn label(&self) -> &'static str {
         match self {
