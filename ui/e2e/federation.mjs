@@ -28,6 +28,12 @@ const page = await context.newPage();
 page.setDefaultTimeout(SEEN_MS);
 const output = consoleErrors(page);
 const { keyboard } = page;
+/** On a busy machine the headline also says, rightly, that components are starved. */
+const allHealthy = page.locator('.overview-say[data-level="healthy"]').or(
+  page.locator('.overview-say', {
+    has: page.getByRole('heading', { name: /^All [^;]+ healthy [^;]+; ?[^;]+ starved of CPU$/ }),
+  }),
+);
 
 /** @param {string} keys */
 async function press(keys) {
@@ -116,7 +122,7 @@ const checks = [
       await page.goto(printed || demo.link);
       await page.getByRole('heading', { level: 1 }).waitFor();
       expect(!page.url().includes('code'), `the code is still in ${page.url()}`);
-      await page.locator('.overview-say[data-level="healthy"]').waitFor();
+      await allHealthy.waitFor();
       await page.locator('[aria-label="Connection: Live"]').waitFor();
     },
   ],
@@ -143,7 +149,7 @@ const checks = [
       await accessible(page, 'the overview with a killed gateway');
       await demo.command('start', 'west.gateway-1');
       await west.locator('.level[data-level="healthy"]').waitFor();
-      await page.locator('.overview-say[data-level="healthy"]').waitFor();
+      await allHealthy.waitFor();
     },
   ],
   [
