@@ -28,7 +28,6 @@ use rialto_types::local::LocalTable;
 use rialto_types::report::{HealthSummary, VirtualIps};
 use rialto_types::snapshot::Snapshot;
 use rialto_types::usage::EndpointUsage;
-use rialto_wire::grpc::Routing;
 use rialto_wire::identity::file;
 use tokio::sync::{mpsc, watch};
 
@@ -68,7 +67,7 @@ pub(crate) struct Outputs {
     /// Running gateways whose address is unknown.
     pub(crate) unaddressed: watch::Sender<Vec<InstanceId>>,
     /// Whether the platform still sends connections to gateways that are being stopped.
-    pub(crate) routing: watch::Sender<BTreeMap<InstanceId, Routing>>,
+    pub(crate) routing: watch::Sender<provider::TerminatingPods>,
 }
 
 /// The loop's inputs other than the registry.

@@ -26,7 +26,7 @@ use rialto_wire::grpc::local_reply::Message as ToPart;
 use rialto_wire::grpc::local_server::{Local, LocalServer};
 use rialto_wire::grpc::{
     Credentials, FirstRequest, Heartbeat, IssueRequest, LocalCredentials, LocalHello, LocalMessage,
-    LocalReply, Routing, Table, TableChange, TablePosition, problem_to_status,
+    LocalReply, Table, TableChange, TablePosition, problem_to_status,
 };
 use rialto_wire::heartbeat::{HeartbeatTick, HeartbeatTimer};
 use rialto_wire::identity;
@@ -45,6 +45,7 @@ use crate::inventory::InventorySender;
 use crate::kubernetes::review::TokenReviewer;
 use crate::limits;
 use crate::metrics::Metrics;
+use crate::provider::TerminatingPods;
 
 mod edge;
 
@@ -79,7 +80,7 @@ pub struct Feed {
     /// Returns the control plane's addresses and the digest of its CAs. Both are empty while the
     /// agent is disconnected.
     pub control_plane: Arc<dyn Fn() -> (Vec<String>, String) + Send + Sync>,
-    pub routing: watch::Receiver<BTreeMap<InstanceId, Routing>>,
+    pub routing: watch::Receiver<TerminatingPods>,
     pub table: watch::Receiver<Option<Arc<LocalTable>>>,
     pub edges: watch::Receiver<Option<EdgeTables>>,
     pub connected_edges: watch::Sender<ConnectedEdges>,
@@ -385,9 +386,8 @@ impl TableSubscriber {
     }
 
     fn heartbeat(&self) -> Heartbeat {
-        let routing = self.feed.routing.borrow().get(&self.id).copied();
-        // An edge may have the id of a gateway.
-        let routing = routing.filter(|_| !self.sent.is_edge).unwrap_or_default();
+        let pod = (self.edge.gateway.as_ref().map(|it| it.namespace.clone()), self.id.clone());
+        let routing = self.feed.routing.borrow().get(&pod).copied().unwrap_or_default();
         let (bridges, trust) = (self.feed.control_plane)();
         Heartbeat { bridges, trust, routing: routing.into(), ..Heartbeat::default() }
     }

@@ -58,12 +58,14 @@ pub(crate) const REFUSED_WRITE_DELAY: Duration = Duration::from_secs(3);
 pub(crate) const REFUSED_WRITE_TTL: Duration = Duration::from_secs(35);
 /// Refused objects that the agent remembers, at under 1 KiB each.
 pub(crate) const REFUSED_WRITES_MAX: usize = 4_096;
+/// How long the EndpointSlice of an edge's stopping pod may wait behind those of the gateways.
+pub(crate) const EDGE_SLICE_WAIT_MAX: Duration = Duration::from_secs(300);
 /// How long an edge's stopping pod keeps listening by default. A cloud load balancer stops using a
 /// node after two or three failed checks, which are 5 to 10 s apart.
 pub(crate) const EDGE_HANDOVER_TIME: Duration = Duration::from_secs(20);
 /// How long its open connections may then take by default, as for gateways.
 pub(crate) const EDGE_DRAIN_TIME: Duration = Duration::from_secs(25);
-/// The time that it gets beyond those two, before the kubelet kills it.
+/// The time that it gets beyond those three, before the kubelet kills it.
 pub(crate) const EDGE_EXIT_TIME: Duration = Duration::from_secs(10);
 /// How long a new pod is ready before an old one stops, so that load balancers have found its node.
 pub(crate) const EDGE_READY_TIME_MIN: Duration = Duration::from_secs(10);

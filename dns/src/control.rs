@@ -8,7 +8,6 @@
 
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
 
 use anyhow::Context;
 use futures::future::LocalBoxFuture;
@@ -23,6 +22,7 @@ use rialto_types::snapshot::Snapshot;
 use rialto_wire::admin::{self, Admin};
 use rialto_wire::enroll::{self, IdentityDir, LocalComponent};
 use rialto_wire::grpc::Routing;
+use rialto_wire::handover;
 use rialto_wire::identity::Identity;
 use rialto_wire::reload::sockets;
 use rialto_wire::subscribe::{self, ConfigHandler, HandlerError, UsedImports};
@@ -30,7 +30,6 @@ use rialto_xds::XdsServer;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 
@@ -157,28 +156,13 @@ fn start_tasks(
 
 async fn wait_for_shutdown(control: &DnsProxyState, config: &Config, metrics: &Metrics) {
     control.stopping.cancelled().await;
-    // On a machine, no report comes and nothing moves the clients away.
-    let queries = || if config.agent.is_some() { metrics.queries() } else { 0 };
-    wait_for_handover(&control.routing, config.shutdown_delay, queries).await;
-}
-
-/// Returns after `delay`, counted from when the last EndpointSlice has dropped this proxy. While
-/// gateways restart, Kubernetes can take minutes for that, and as long to lead to a new agent.
-/// Without the agent's report, the proxy waits while the count of `queries` grows.
-async fn wait_for_handover(
-    routing: &watch::Sender<Routing>,
-    delay: Duration,
-    queries: impl Fn() -> u64,
-) {
-    let mut routing = routing.subscribe();
-    loop {
-        let before = queries();
-        if timeout(delay, routing.wait_for(|it| *it == Routing::Moving)).await.is_ok() {
-            _ = routing.wait_for(|it| *it != Routing::Moving).await;
-        } else if *routing.borrow() != Routing::Unknown || queries() == before {
-            return;
-        }
-    }
+    let mut counted = 0;
+    let take_queries = || {
+        let queries = metrics.queries();
+        // On a machine, no report comes and nothing moves the clients away.
+        std::mem::replace(&mut counted, queries) != queries && config.agent.is_some()
+    };
+    handover::wait_until_unlisted(&control.routing, config.shutdown_delay, take_queries).await;
 }
 
 /// The upstream resolvers: the configured ones, or else the host's.

@@ -545,7 +545,9 @@ impl Admin for GatewayControl {
             let table = edge.table.borrow().clone();
             pending.extend(edge.state.pending(table.as_deref(), open).map(str::to_owned));
         }
-        if *self.is_stopping.borrow() {
+        // An edge's pod has to count as ready for its whole handover, which has then not begun.
+        let is_held = self.edge.is_some() && *self.routing.borrow() == Routing::Moving;
+        if *self.is_stopping.borrow() && !is_held {
             pending.push("nothing: this gateway is stopping".into());
         }
         if self.workers.has_any_exited() {

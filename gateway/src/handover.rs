@@ -23,7 +23,7 @@ impl ArrivalFlag {
         }
     }
 
-    fn take(&self) -> bool {
+    pub(crate) fn take(&self) -> bool {
         self.0.swap(false, Ordering::Relaxed)
     }
 }

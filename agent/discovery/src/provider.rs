@@ -60,8 +60,7 @@ pub struct Registry {
     /// The main loop adds what the fleet's other machines have.
     pub fleet: Arc<FleetAccess>,
     pub other_gateways: Vec<GatewayAddress>,
-    /// For each terminating gateway, whether the platform still routes connections to it.
-    pub routing: BTreeMap<InstanceId, Routing>,
+    pub routing: TerminatingPods,
     /// Whether a fleet's endpoints may have loopback addresses.
     pub allows_loopback: bool,
     /// The registry file's endpoints that are given by name; `discovery` resolves them.
@@ -71,6 +70,10 @@ pub struct Registry {
     /// The main loop adds it to a provider's registry.
     pub tls: Arc<TlsTable>,
 }
+
+/// Whether the platform still routes to each terminating gateway, DNS proxy and edge. Only an
+/// edge's key has a namespace: it may have the id of any other pod.
+pub type TerminatingPods = BTreeMap<(Option<Namespace>, InstanceId), Routing>;
 
 impl Registry {
     pub fn ports_of(&self, service: &ServiceName) -> Vec<ServicePort> {

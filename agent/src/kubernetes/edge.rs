@@ -49,6 +49,7 @@ mod writer;
 
 pub(crate) use backend_tls::TlsController;
 use cache::{EdgeCache, EdgeObject};
+pub(crate) use manifest::APP_LABEL;
 pub use manifest::EdgePodsConfig;
 use manifest::PodContext;
 use plan::{Failures, Plan};

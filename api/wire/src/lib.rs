@@ -11,6 +11,7 @@
 //! - [`control_plane`]: the addresses of the control plane nodes
 //! - [`enroll`]: obtaining, persisting and renewing an identity
 //! - [`listener`]: failed accepts and shutdown; [`reload`]: listeners that pass to a new process
+//! - [`handover`]: how long a stopping pod keeps listening
 //! - [`transport`]: gRPC connections over mutual TLS and Unix sockets
 //! - `http_client`: the one HTTP client; [`web`]: requests to servers outside the federation
 
@@ -21,6 +22,7 @@ pub mod digest;
 pub mod endpoint_tls;
 pub mod enroll;
 pub mod grpc;
+pub mod handover;
 pub mod heartbeat;
 pub mod http_client;
 pub mod identity;

@@ -1,7 +1,6 @@
-use std::pin::pin;
+use std::time::Duration;
 
 use tokio::net::UdpSocket;
-use tokio::time::Instant;
 
 use super::*;
 use crate::packet;
@@ -47,34 +46,6 @@ async fn forwarding_does_not_wait_for_a_certificate() {
     assert_eq!(ask(listen, "example.com").await, 3, "it answers during the shutdown delay");
     running.await.expect("no panic").expect("a good end");
     answering.abort();
-}
-
-#[tokio::test(start_paused = true)]
-async fn the_shutdown_delay_counts_from_when_no_endpoint_slice_lists_the_proxy() {
-    let delay = Duration::from_secs(15);
-    let routing = watch::Sender::new(Routing::Unknown);
-    let began = Instant::now();
-    wait_for_handover(&routing, delay, || 0).await;
-    assert_eq!(began.elapsed(), delay, "without a report");
-
-    let mut waiting = pin!(wait_for_handover(&routing, delay, || 0));
-    assert!(timeout(delay / 2, &mut waiting).await.is_err());
-    routing.send_replace(Routing::Moving);
-    assert!(timeout(delay * 10, &mut waiting).await.is_err(), "a slice still lists it");
-    routing.send_replace(Routing::Moved);
-    let dropped = Instant::now();
-    waiting.await;
-    assert_eq!(dropped.elapsed(), delay);
-}
-
-#[tokio::test(start_paused = true)]
-async fn without_the_agents_report_a_stopping_proxy_answers_while_queries_arrive() {
-    let delay = Duration::from_secs(15);
-    let routing = watch::Sender::new(Routing::Unknown);
-    let began = Instant::now();
-    let one_a_second_for_a_minute = || began.elapsed().as_secs().min(60);
-    wait_for_handover(&routing, delay, one_a_second_for_a_minute).await;
-    assert_eq!(began.elapsed(), Duration::from_secs(75));
 }
 
 /// The response code. A query sent before the proxy starts reading waits in its socket buffer.

@@ -5,6 +5,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use rialto_gateway_tunnel::quic::SocketGroup;
 use rialto_wire::admin::Admin as _;
+use rialto_wire::handover::wait_until_unlisted;
 use rialto_wire::reload::{self, Phase};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -109,7 +110,7 @@ impl GatewayControl {
             stop.run_until_cancelled(self.finish_flows(options.reload_time_max)).await;
             return options.time_max;
         }
-        self.wait_for_handover(options.handover_time_max).await;
+        self.wait_for_handover(options).await;
         if options.is_on_machine && self.edge.is_none() && self.is_only_gateway().await {
             tracing::info!("the cluster's only gateway serves new calls until its open ones end");
             self.workers.notify_all(Worker::begin_stopping).await;
@@ -142,13 +143,15 @@ impl GatewayControl {
         self.workers.request_first(count).await == Ok(Some(1))
     }
 
-    async fn wait_for_handover(&self, time_max: Duration) {
+    async fn wait_for_handover(&self, options: DrainOptions) {
+        let time_max = options.handover_time_max;
         self.is_stopping.send_replace(true);
         if let Some(edge) = &self.edge {
             // Nobody reports when a load balancer has noticed, and its checks keep arriving.
             edge.state.begin_stopping();
             tracing::info!("edge fails its health path and keeps listening for `handoverTimeMax`");
-            return tokio::time::sleep(time_max).await;
+            let take_arrivals = || self.metrics.arrivals.take() && !options.is_on_machine;
+            return wait_until_unlisted(&self.routing, time_max, take_arrivals).await;
         }
         if time_max.is_zero() {
             return;

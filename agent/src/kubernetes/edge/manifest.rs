@@ -26,6 +26,8 @@ use crate::limits;
 pub(super) const CERTIFICATES_PATH: &str = "/var/run/rialto-tls";
 /// The pod annotation with the edge's configuration file, so that a change replaces the pods.
 const CONFIG_ANNOTATION: &str = "rialto.dev/edge-config";
+/// The label and value that all objects of edges have.
+pub(crate) const APP_LABEL: (&str, &str) = ("app.kubernetes.io/name", "rialto-edge");
 const ADMIN_PORT: u16 = 9_906;
 const USER: u32 = 65_532;
 
@@ -154,7 +156,8 @@ impl Manifests<'_> {
         let config = self.edge_config(context);
         let mut annotations = self.spec.infrastructure.annotations.clone();
         annotations.insert(CONFIG_ANNOTATION.into(), config.to_string());
-        let grace = handover_time(&config)
+        let grace = limits::EDGE_SLICE_WAIT_MAX
+            .saturating_add(handover_time(&config))
             .saturating_add(time_setting(&config, "drainTimeMax", limits::EDGE_DRAIN_TIME))
             .saturating_add(limits::EDGE_EXIT_TIME);
         let pod = json!({
@@ -273,7 +276,7 @@ impl Manifests<'_> {
 
     fn selector(&self) -> BTreeMap<&str, &str> {
         BTreeMap::from([
-            ("app.kubernetes.io/name", "rialto-edge"),
+            APP_LABEL,
             ("gateway.networking.k8s.io/gateway-name", self.name.name.as_str()),
         ])
     }

@@ -152,7 +152,7 @@ fn a_stopping_pod_stays_in_service_for_its_handover_and_may_finish_its_drain() {
     let mut cache = cluster(&[]);
     put(&mut cache, EdgeKind::Gateway, gateway(json!({"name": "shop"})));
     let longer = json!({"config": {"handoverTimeMax": "1m", "drainTimeMax": "2m"}});
-    for (config, failures, grace) in [(json!({}), 23, 55), (longer, 63, 190)] {
+    for (config, failures, grace) in [(json!({}), 23, 355), (longer, 63, 490)] {
         let config = serde_json::from_value(config).expect("valid");
         let deployment = objects(&planned_with(&cache, &config, 0)).remove(2);
         let pod = &deployment["spec"]["template"]["spec"];

@@ -118,6 +118,37 @@ fn a_stopping_pod_is_routed_to_while_a_slice_of_an_existing_service_has_it_as_se
     assert_eq!(routing_after(Step::Pod("shop".into(), "new".into(), None)), [Routing::Alone]);
 }
 
+#[test]
+fn a_stopping_edge_is_routed_to_until_its_slice_has_it_as_terminating() {
+    let mut store = ObjectCache::default();
+    list_all(&mut store);
+    let mut lists = Lists::default();
+    let pod = json!({
+        "metadata": {"deletionTimestamp": "2027-01-01T00:00:00Z"},
+        "spec": {"serviceAccountName": "web-rialto"},
+        "status": {"podIPs": [{"ip": "10.0.0.1"}]},
+    });
+    store.handle(CacheUpdate::Pods(change(&mut lists.pods, "team", "old", Some(pod))));
+    let mut routing_with = |app: &str, is_terminating: bool| {
+        let service = Some(json!({"metadata": {"labels": {"app.kubernetes.io/name": app}}}));
+        let service = change(&mut lists.services, "team", "web-rialto", service);
+        store.handle(CacheUpdate::Services(service));
+        let conditions = json!({"serving": true, "terminating": is_terminating});
+        let slice = json!({
+            "metadata": {"labels": {"kubernetes.io/service-name": "web-rialto"}},
+            "addressType": "IPv4",
+            "endpoints": [{"addresses": ["10.0.0.1"], "conditions": conditions}],
+        });
+        store.handle(CacheUpdate::Slices(change(&mut lists.slices, "team", "web-1", Some(slice))));
+        let registry = store.build_registry(&home(), now()).expect("all listed").expect("no fault");
+        registry.routing.into_iter().collect::<Vec<_>>()
+    };
+    let edge = (Some("team".parse().expect("a name")), "old".parse().expect("an id"));
+    assert_eq!(routing_with("rialto-edge", false), [(edge.clone(), Routing::Moving)]);
+    assert_eq!(routing_with("rialto-edge", true), [(edge, Routing::Moved)]);
+    assert_eq!(routing_with("shop", false), []);
+}
+
 #[derive(Debug, Clone, Copy)]
 enum PodIs {
     Pending,
