@@ -36,30 +36,30 @@ mod tests {
 
     use super::*;
 
-    const DELAY: Duration = Duration::from_secs(15);
-
     #[tokio::test(start_paused = true)]
     async fn the_delay_counts_from_when_no_endpoint_slice_lists_the_pod() {
+        let delay = Duration::from_secs(15);
         let routing = watch::Sender::new(Routing::Unknown);
         let began = Instant::now();
-        wait_until_unlisted(&routing, DELAY, || false).await;
-        assert_eq!(began.elapsed(), DELAY, "without a report");
+        wait_until_unlisted(&routing, delay, || false).await;
+        assert_eq!(began.elapsed(), delay, "without a report");
 
-        let mut waiting = pin!(wait_until_unlisted(&routing, DELAY, || true));
-        assert!(timeout(DELAY / 2, &mut waiting).await.is_err());
+        let mut waiting = pin!(wait_until_unlisted(&routing, delay, || true));
+        assert!(timeout(delay / 2, &mut waiting).await.is_err());
         routing.send_replace(Routing::Moving);
-        assert!(timeout(DELAY * 10, &mut waiting).await.is_err(), "a slice still lists it");
+        assert!(timeout(delay * 10, &mut waiting).await.is_err(), "a slice still lists it");
         routing.send_replace(Routing::Moved);
         let dropped = Instant::now();
         waiting.await;
-        assert_eq!(dropped.elapsed(), DELAY);
+        assert_eq!(dropped.elapsed(), delay);
     }
 
     #[tokio::test(start_paused = true)]
     async fn without_the_agents_report_the_pod_stays_while_traffic_arrives() {
+        let delay = Duration::from_secs(15);
         let routing = watch::Sender::new(Routing::Unknown);
         let began = Instant::now();
-        wait_until_unlisted(&routing, DELAY, || began.elapsed().as_secs() <= 60).await;
+        wait_until_unlisted(&routing, delay, || began.elapsed().as_secs() <= 60).await;
         assert_eq!(began.elapsed(), Duration::from_secs(75));
     }
 }
