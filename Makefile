@@ -53,7 +53,7 @@ UI_SOURCES := api/openapi.json ui/index.html ui/vite.config.ts \
   test-demo test-upgrade test-programs test-telemetry \
   test-clients test-clients-fast test-networks test-registries test-stateful \
   test-manual test-manual-demo test-manual-kubernetes setup-registries \
-  test-without-binary test-with-binary build-tests \
+  test-without-binary test-with-binary build-debug build-tests \
   test-model test-soak simulate test-api \
   test-throughput test-overload test-rust bench bench-page bench-access bench-budget bench-tap \
   bench-hosts bench-kubernetes bench-routes bench-scale screenshots check build ui \
@@ -63,10 +63,7 @@ UI_SOURCES := api/openapi.json ui/index.html ui/vite.config.ts \
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-# Selecting examples, of which there are none, gives the dependencies the features that they have in
-# tests. The demo and the tests then share one build.
-demo: setup-demo page ## install prerequisites, then run a federation on this machine
-	$(CARGO) build $(WORKSPACE) --bins --examples
+demo: setup-demo build-debug ## install prerequisites, then run a federation on this machine
 	$(or $(CARGO_TARGET_DIR),target)/debug/rialto demo $(ARGS)
 
 test: setup-suites build-tests ## install prerequisites, then run the gate's suites side by side, or those in ARGS
@@ -78,6 +75,11 @@ test-without-binary: setup-suites
 
 test-with-binary: setup-suites build-tests
 	@RIALTO=$(DEBUG_RIALTO) $(RUN_SUITE) gate --binary $(GATE_OPTIONS)
+
+# Selecting examples, of which there are none, gives the dependencies the features that they have in
+# tests. The demo and the tests then share one build.
+build-debug: page
+	$(CARGO) build $(WORKSPACE) --bins --examples
 
 build-tests: page
 	$(CARGO) $(TEST_RUNNER) $(WORKSPACE) --no-run
