@@ -262,13 +262,27 @@ impl DemoFederation {
         self.loads_started += 1;
         let name = format!("load-{}", self.loads_started);
         let client_args = self.client_args(site, workload)?;
-        let mut arguments = vec!["demo", "load", url];
+        let mut arguments = vec!["demo", "load", "--progress", url];
         arguments.extend(options);
         arguments.extend(client_args.iter().map(String::as_str));
         let place = NetworkLocation::workload(site, workload);
         let spec = ProcessSpec::new(&name, &place, &arguments, ReadinessProbe::Immediate);
         self.supervisor.launch(spec)?;
         Ok(name)
+    }
+
+    /// Lets the loads run for `time`, and until each has ended a request that it began after that.
+    /// On a busy machine, a load may not even have started within a fixed time.
+    pub(crate) async fn continue_loads(&self, names: &[&str], time: Duration) -> Result<()> {
+        sleep(time).await;
+        for name in names {
+            let ended = || self.supervisor.read_log(name).map(|log| log.lines().count() as u64);
+            let in_flight_ended = ended()? + limits::IN_FLIGHT_MAX;
+            while ended()? <= in_flight_ended {
+                sleep(limits::READY_POLL).await;
+            }
+        }
+        Ok(())
     }
 
     pub(crate) async fn end_load(&mut self, name: &str) -> Result<LoadReport> {

@@ -61,6 +61,9 @@ pub(crate) struct Arguments {
     /// Send UDP datagrams instead of HTTP requests
     #[arg(long, conflicts_with_all = ["grpc", "websocket"])]
     udp: bool,
+    /// Print an empty line for each request that has ended
+    #[arg(long, hide = true)]
+    progress: bool,
     #[command(flatten)]
     client: ClientOptions,
 }
@@ -168,6 +171,9 @@ impl LoadWorker {
                 Observation { at: self.start.elapsed(), latency: sent.elapsed(), outcome };
             if self.observations.send(observation).await.is_err() {
                 return;
+            }
+            if self.arguments.progress {
+                _ = writeln!(std::io::stdout());
             }
             if has_failed && self.arguments.rate.is_none() {
                 sleep(limits::LOAD_FAILURE_DELAY).await;

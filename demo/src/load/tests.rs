@@ -18,6 +18,7 @@ fn arguments(url: Url, count: u64, connections: ConnectionMode) -> Arguments {
         grpc: false,
         websocket: false,
         udp: false,
+        progress: false,
         client: ClientOptions::default(),
     }
 }

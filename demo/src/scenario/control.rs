@@ -151,13 +151,13 @@ pub(super) async fn control_plane_down(federation: &mut DemoFederation) -> Resul
         federation.begin_load(DemoSite::East, "client", &url("details", "/about"), STEADY_LOAD)?;
     let reviews_url = url("reviews-v2", "/about");
     let reviews = federation.begin_load(DemoSite::Vms, "client", &reviews_url, STEADY_LOAD)?;
-    sleep(limits::BEFORE_FAILURE).await;
+    federation.continue_loads(&[&details, &reviews], limits::BEFORE_FAILURE).await?;
     federation.supervisor.kill("east.details-1").await?;
     federation.supervisor.stop("west.gateway-2").await?;
     let begun = Instant::now();
     federation.supervisor.restart("west.gateway-2").await?;
     let restarted = begun.elapsed();
-    sleep(limits::AFTER_FAILURE).await;
+    federation.continue_loads(&[&details, &reviews], limits::AFTER_FAILURE).await?;
     let details = federation.end_load(&details).await?;
     let reviews = federation.end_load(&reviews).await?;
     federation.supervisor.restart("east.details-1").await?;

@@ -26,7 +26,7 @@ pub(super) async fn lose_gateway_machine(federation: &mut DemoFederation) -> Res
     for (site, caller, url) in &calls {
         loads.push(federation.begin_load(*site, caller, url, STEADY_LOAD)?);
     }
-    sleep(limits::BEFORE_FAILURE).await;
+    federation.continue_loads(&[&loads[0], &loads[1]], limits::BEFORE_FAILURE).await?;
     for process in FIRST_MACHINE {
         federation.supervisor.kill(process).await?;
     }

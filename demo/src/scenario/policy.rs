@@ -1,5 +1,7 @@
 //! Scenario steps for policy: traffic shifts, access control, drains and reverts.
 
+use std::time::Duration;
+
 use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
 
@@ -78,6 +80,7 @@ pub(super) async fn drain(federation: &mut DemoFederation) -> Result<String> {
     let shared = federation.begin_load(DemoSite::West, "client", &details, STEADY_LOAD)?;
     let reviews_url = url("reviews-v2", "/about");
     let only_west = federation.begin_load(DemoSite::East, "client", &reviews_url, STEADY_LOAD)?;
+    federation.continue_loads(&[&shared, &only_west], Duration::ZERO).await?;
     let drained: Value = federation.cli.run_json(&["drain", "west", "--wait"]).await?;
     let left = federation.run_load(DemoSite::West, "client", &details, &["--count", "50"]).await?;
     let undrained = federation.cli.run_ok(&["undrain", "west", "--wait"]).await;

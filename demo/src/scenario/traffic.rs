@@ -4,7 +4,7 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use crate::config_files::{DATAGRAM_SERVICE, GRPC_SERVICE, PRIVATE_SERVICE};
 use crate::federation::{DemoFederation, host_name, url};
@@ -76,9 +76,9 @@ pub(super) async fn download_rate(federation: &DemoFederation, bytes: u64) -> Re
 pub(super) async fn kill_last_endpoint(federation: &mut DemoFederation) -> Result<String> {
     let details = url("details", "/about");
     let load = federation.begin_load(DemoSite::East, "client", &details, STEADY_LOAD)?;
-    sleep(limits::BEFORE_FAILURE).await;
+    federation.continue_loads(&[&load], limits::BEFORE_FAILURE).await?;
     federation.supervisor.kill("east.details-1").await?;
-    sleep(limits::AFTER_FAILURE).await;
+    federation.continue_loads(&[&load], limits::AFTER_FAILURE).await?;
     let report = federation.end_load(&load).await?;
     federation.supervisor.restart("east.details-1").await?;
     let back = wait_for_cluster(federation, DemoSite::East, &details, DemoSite::East).await?;
@@ -97,9 +97,9 @@ pub(super) async fn kill_last_endpoint(federation: &mut DemoFederation) -> Resul
 pub(super) async fn gateway_killed(federation: &mut DemoFederation) -> Result<String> {
     let there = url("reviews-v2", "/about");
     let load = federation.begin_load(DemoSite::East, "client", &there, STEADY_LOAD)?;
-    sleep(limits::BEFORE_FAILURE).await;
+    federation.continue_loads(&[&load], limits::BEFORE_FAILURE).await?;
     federation.supervisor.kill("west.gateway-1").await?;
-    sleep(limits::AFTER_FAILURE).await;
+    federation.continue_loads(&[&load], limits::AFTER_FAILURE).await?;
     let report = federation.end_load(&load).await?;
     federation.supervisor.restart("west.gateway-1").await?;
     let failures = report.failures();
