@@ -20,6 +20,9 @@ TEST_RUNNER := $(if $(shell command -v cargo-nextest),nextest run,test)
 # Ignored tests are reported as skipped. The alerts' test runs if promtool is installed.
 TEST_OPTIONS := -- $(if $(shell command -v promtool),--include-ignored)
 
+# A shell that operates a federation, or has the demo's `export` line, must not aim the tests at it.
+unexport RIALTO_SERVER RIALTO_TOKEN_FILE RIALTO_CA_FILE RIALTO_CONTEXT \
+  RIALTO_CONTEXTS_FILE RIALTO_PROXY
 # For `make test-kubernetes`.
 export KUBEBOX EAST WEST BRIDGE IMAGE KEEP METRICS_SERVER
 # For `make test-upgrade`.

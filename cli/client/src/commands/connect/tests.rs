@@ -8,7 +8,9 @@ use super::contexts::Contexts;
 use super::{ConnectionOptions, read_token, reorder_common_options};
 use crate::failure::Exit;
 
+/// Ignores the environment, in which a developer may have `RIALTO_SERVER`.
 #[derive(Debug, Parser)]
+#[command(mut_args = |it| it.env(None))]
 struct Line {
     #[command(flatten)]
     connection: ConnectionOptions,
